@@ -13,7 +13,7 @@ import { open, startReplica } from "../mod.ts";
 import { viewstampJobs } from "../src/entry/jobs.ts";
 import { kv } from "../src/entry/kv.ts";
 import { locks } from "../src/entry/locks.ts";
-import { fileStorage } from "../src/storage/file.ts";
+import { fileStorage } from "../src/kernel/storage/file.ts";
 import { launchChromium } from "../test/harness/chromium.ts";
 import { freePorts } from "../test/harness/ports.ts";
 

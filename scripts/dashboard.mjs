@@ -6,13 +6,13 @@ import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const PAGE = "./src/http/dashboard/page";
+const PAGE = "./src/hosting/http/dashboard/page";
 const LIBRARIES = ["preact", "uplot"];
 const ICON =
   "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'><rect width='16' height='16' rx='3' fill='#2b5fc7'/>" +
   "<path d='M4 4.5 8 12l4-7.5' fill='none' stroke='#fff' stroke-width='2'/></svg>";
 
-export const GENERATED = join(root, "src/http/dashboard/page.generated.ts");
+export const GENERATED = join(root, "src/hosting/http/dashboard/page.generated.ts");
 
 async function bundle(contents, loader) {
   const { outputFiles } = await build({

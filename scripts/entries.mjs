@@ -6,8 +6,9 @@ import { fileURLToPath } from "node:url";
 const pathOf = (file) => new URL(`../${file}`, import.meta.url);
 export const readJson = (file) => JSON.parse(readFileSync(pathOf(file), "utf8"));
 
-/** The name of a source file's output in `dist`, without an extension. */
-export const outputOf = (source) => source.replace(/^\.\/(src\/)?/, "").replace(/\.ts$/, "");
+/** The name of a source file's output in `dist`, without an extension and without the layer of `src`. */
+export const outputOf = (source) =>
+  source.replace(/^\.\/(src\/((kernel|services|hosting)\/)?)?/, "").replace(/\.ts$/, "");
 
 /** Deno runs the command as the entry point `./cli`. npm has `bin` for that, so its exports are only these. */
 export const libraryEntries = ({ exports: { "./cli": _, ...entries } } = readJson("deno.json")) => entries;

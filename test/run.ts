@@ -16,7 +16,7 @@ npm test -- --all        every *.test.ts, the linter and the packed package
 npm run release:check    that, and every *.release.ts
 npm run test:full        that with a fresh seed and on every runtime, and every *.full.ts
 
-  PREFIX ...      run only what begins so: a path such as test/locks/, or types, lint or package; implies --all
+  PREFIX ...      run only what begins so: a path such as test/services/locks/, or types, lint or package; implies --all
   --runtime=LIST  some of ${runtimeNames.join(", ")}
   --strict        fail if a test is skipped because a program or a right is missing`;
 

@@ -11,7 +11,7 @@
  * ```
  * @module
  */
-import { ViewstampError } from "../src/protocol/errors.ts";
+import { ViewstampError } from "../src/kernel/protocol/errors.ts";
 import {
   type Closed,
   type Connection,
@@ -19,9 +19,9 @@ import {
   type Listener,
   MAX_FRAME_BYTES,
   type Transport,
-} from "../src/protocol/transport.ts";
+} from "../src/kernel/protocol/transport.ts";
 
-export type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../src/protocol/transport.ts";
+export type { Closed, Connection, ConnectionHandler, Listener, Transport } from "../src/kernel/protocol/transport.ts";
 
 /** An in-process network. Transports on the same network reach each other, and separate networks are isolated. */
 export interface MemoryNetwork {

@@ -12,10 +12,16 @@
  * ```
  * @module
  */
-import type { Connection, ConnectionHandler, Listener, ListenOptions, Transport } from "../src/protocol/transport.ts";
-import { admitsOrigin } from "./websocket-address.ts";
-import { WebSocketDialer } from "./websocket-dialer.ts";
-import { type Settings, settingsOf, type WebSocketOptions } from "./websocket-options.ts";
+import type {
+  Connection,
+  ConnectionHandler,
+  Listener,
+  ListenOptions,
+  Transport,
+} from "../src/kernel/protocol/transport.ts";
+import { admitsOrigin } from "./websocket/address.ts";
+import { WebSocketDialer } from "./websocket/dialer.ts";
+import { type Settings, settingsOf, type WebSocketOptions } from "./websocket/options.ts";
 
 export type {
   CertificateStatus,
@@ -26,8 +32,8 @@ export type {
   Listener,
   ListenOptions,
   Transport,
-} from "../src/protocol/transport.ts";
-export type { HttpServer, TlsOptions, WebSocketOptions } from "./websocket-options.ts";
+} from "../src/kernel/protocol/transport.ts";
+export type { HttpServer, TlsOptions, WebSocketOptions } from "./websocket/options.ts";
 
 /**
  * Creates a WebSocket transport. An address is `ws://host:port` or, with TLS, `wss://host:port`, where the port
@@ -63,7 +69,7 @@ class WebSocketTransport extends WebSocketDialer {
   ): Promise<Listener> {
     this.isNode = true;
     // Loaded on demand, because a client never needs it.
-    const { listen } = await import("./websocket-listener.ts");
+    const { listen } = await import("./websocket/listener.ts");
     return listen(url, accept, this.#settings, options);
   }
 }

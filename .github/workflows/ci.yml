@@ -51,6 +51,6 @@ jobs:
       - run: npm run build
       # The suites of storage, open, sharing and the CLI.
       - if: runner.os == 'Windows'
-        run: node test/host/windows.full.ts
+        run: node test/hosting/host/windows.full.ts
       - if: runner.os == 'macOS'
-        run: npm test -- --runtime=node test/storage/ test/app/ test/host/ test/cli/
+        run: npm test -- --runtime=node test/kernel/storage/ test/services/app/ test/hosting/host/ test/cli/

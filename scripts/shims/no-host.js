@@ -1,5 +1,5 @@
 // Takes the place of the node behind `open` in browsers and edge runtimes.
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
 
 export async function loadAndOpen() {
   throw new ViewstampError(

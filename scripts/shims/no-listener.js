@@ -1,5 +1,5 @@
 // Takes the place of the WebSocket listener in browsers and edge runtimes, so that their bundles hold no server code.
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
 
 export async function listen() {
   throw new ViewstampError(

@@ -13,7 +13,7 @@
  * ```
  * @module
  */
-import type { ClusterLocks } from "../locks/cluster-locks.ts";
+import type { ClusterLocks } from "../services/locks/cluster-locks.ts";
 
 /** Options of `cronCoordinator`. */
 export interface CronCoordinatorOptions {

@@ -14,9 +14,9 @@
  * ```
  * @module
  */
-import type { CallsOf } from "../client/connect.ts";
-import { sendNeverEarly } from "../kv/client/never-early.ts";
-import type { KvDelete, KvWrite, kv } from "../kv/machine.ts";
+import type { CallsOf } from "../kernel/client/connect.ts";
+import { sendNeverEarly } from "../services/kv/client/never-early.ts";
+import type { KvDelete, KvWrite, kv } from "../services/kv/machine.ts";
 
 /** Options of `verrouStore`. */
 export interface VerrouStoreOptions {

@@ -4,11 +4,11 @@
  */
 import { closeSync, openSync, readSync } from "node:fs";
 import { parseArgs } from "node:util";
-import type { Reached } from "../host/reach.ts";
-import { variableOf } from "../protocol/option-checks.ts";
-import { noteOn } from "../setup/blame.ts";
-import type { SettingSource } from "../setup/setting-source.ts";
-import { nearest } from "../util/spelling.ts";
+import type { Reached } from "../hosting/host/reach.ts";
+import { noteOn } from "../hosting/setup/blame.ts";
+import type { SettingSource } from "../hosting/setup/setting-source.ts";
+import { variableOf } from "../kernel/protocol/option-checks.ts";
+import { nearest } from "../kernel/util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import { flagsOf, type OptionSpecs, type Setting, type Settings, specOf, type Variables } from "./option-spec.ts";
 import { combineSettings } from "./settings.ts";

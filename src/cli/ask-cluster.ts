@@ -3,15 +3,15 @@
  * @module
  */
 
-import { type ClusterReport, nodeAnswer, reportOf } from "../app/cluster-report.ts";
-import { clusterStatus, type StatusAnswer } from "../client/admin/admin.ts";
-import { newestStatus, ownStatuses, reportedStatuses } from "../client/admin/newest-status.ts";
-import { NodeRequester } from "../client/admin/node-requester.ts";
-import { type GivenAddress, leavesTls } from "../client/connection/cluster-list.ts";
-import { credentialOnce } from "../client/connection/credential.ts";
-import type { NodeStatus } from "../protocol/client-messages.ts";
-import { ViewstampError } from "../protocol/errors.ts";
-import { systemEnvironment } from "../time/environment.ts";
+import { clusterStatus, type StatusAnswer } from "../kernel/client/admin/admin.ts";
+import { newestStatus, ownStatuses, reportedStatuses } from "../kernel/client/admin/newest-status.ts";
+import { NodeRequester } from "../kernel/client/admin/node-requester.ts";
+import { type GivenAddress, leavesTls } from "../kernel/client/connection/cluster-list.ts";
+import { credentialOnce } from "../kernel/client/connection/credential.ts";
+import type { NodeStatus } from "../kernel/protocol/client-messages.ts";
+import { ViewstampError } from "../kernel/protocol/errors.ts";
+import { systemEnvironment } from "../kernel/time/environment.ts";
+import { type ClusterReport, nodeAnswer, reportOf } from "../services/app/cluster-report.ts";
 import type { ClusterAccess } from "./connection.ts";
 import { exitCode, exitCodeOf } from "./exit-codes.ts";
 

@@ -4,10 +4,10 @@
  */
 
 import { resolve } from "node:path";
-import { mayHoldData, reachNode } from "../host/reach.ts";
-import { hasCode, type ViewstampError } from "../protocol/errors.ts";
-import { holderOf } from "../storage/file/lock.ts";
-import { wait } from "../time/clock.ts";
+import { mayHoldData, reachNode } from "../hosting/host/reach.ts";
+import { hasCode, type ViewstampError } from "../kernel/protocol/errors.ts";
+import { holderOf } from "../kernel/storage/file/lock.ts";
+import { wait } from "../kernel/time/clock.ts";
 import { type Arguments, variableNote } from "./arguments.ts";
 import { existingDirectory } from "./commands/log.ts";
 import { timeoutOf, transportOf, WAIT_TIMEOUT_MS } from "./connection.ts";

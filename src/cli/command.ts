@@ -3,7 +3,7 @@
  * @module
  */
 
-import { variableOf } from "../protocol/option-checks.ts";
+import { variableOf } from "../kernel/protocol/option-checks.ts";
 import type { Arguments, Shape } from "./arguments.ts";
 import { flagsOf, type OptionSpec } from "./option-spec.ts";
 import { columns } from "./output/table.ts";

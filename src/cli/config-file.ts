@@ -5,10 +5,10 @@
 import { closeSync, openSync, readSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { getNodeValue, type Node, parseTree } from "jsonc-parser";
-import { jsonMistake } from "../http/api/json-mistake.ts";
-import { variableOf } from "../protocol/option-checks.ts";
-import { readTextFile } from "../setup/text-file.ts";
-import { kebab, nearest } from "../util/spelling.ts";
+import { jsonMistake } from "../hosting/http/api/json-mistake.ts";
+import { readTextFile } from "../hosting/setup/text-file.ts";
+import { variableOf } from "../kernel/protocol/option-checks.ts";
+import { kebab, nearest } from "../kernel/util/spelling.ts";
 import { UsageError } from "./exit-codes.ts";
 import { type OptionSpec, type OptionSpecs, type Setting, type Settings, specOf } from "./option-spec.ts";
 

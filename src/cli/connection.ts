@@ -3,18 +3,18 @@
  * @module
  */
 
+import { ADDRESS_FORM, parseAddress } from "../../transports/websocket/address.ts";
 import { type WebSocketOptions, webSocket } from "../../transports/websocket.ts";
-import { ADDRESS_FORM, parseAddress } from "../../transports/websocket-address.ts";
+import { readCredential, readTls } from "../hosting/setup/setting-source.ts";
 import {
   type GivenAddress,
   normalizeAddress,
   parseClusterList,
   parseNamedCluster,
-} from "../client/connection/cluster-list.ts";
-import type { ClientCredential } from "../client/options.ts";
-import { checkId, MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
-import type { Transport } from "../protocol/transport.ts";
-import { readCredential, readTls } from "../setup/setting-source.ts";
+} from "../kernel/client/connection/cluster-list.ts";
+import type { ClientCredential } from "../kernel/client/options.ts";
+import { checkId, MAX_TIMEOUT_MS } from "../kernel/protocol/option-checks.ts";
+import type { Transport } from "../kernel/protocol/transport.ts";
 import { type Arguments, sourceOf } from "./arguments.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpec, OptionSpecs } from "./option-spec.ts";

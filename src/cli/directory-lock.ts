@@ -3,8 +3,8 @@
  * @module
  */
 
-import { fileDisk } from "../storage/file/disk.ts";
-import { callAsync } from "../storage/steps.ts";
+import { fileDisk } from "../kernel/storage/file/disk.ts";
+import { callAsync } from "../kernel/storage/steps.ts";
 
 /**
  * Holds the directory's lock until `work` ends or calls `unlock`.

@@ -2,8 +2,8 @@
  * The CLI's exit codes, whose meanings never change, and the exit code and message of an error.
  * @module
  */
-import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
-import { lacksPermission } from "../protocol/permission-errors.ts";
+import { type ErrorCode, ViewstampError } from "../kernel/protocol/errors.ts";
+import { lacksPermission } from "../kernel/protocol/permission-errors.ts";
 
 export const exitCode = {
   ok: 0,

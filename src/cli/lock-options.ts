@@ -4,15 +4,15 @@
  */
 
 import { hostname } from "node:os";
-import { firstOf } from "../client/aborts.ts";
-import { NodeRequester } from "../client/admin/node-requester.ts";
-import { credentialOnce } from "../client/connection/credential.ts";
 import { type ClusterLocks, connectLocks } from "../entry/locks.ts";
-import { whyLost } from "../locks/client/errors.ts";
-import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../locks/machine/messages.ts";
-import { MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
-import { CORE_DEFAULTS, CORE_OPTIONS } from "../protocol/options.ts";
-import { systemEnvironment } from "../time/environment.ts";
+import { firstOf } from "../kernel/client/aborts.ts";
+import { NodeRequester } from "../kernel/client/admin/node-requester.ts";
+import { credentialOnce } from "../kernel/client/connection/credential.ts";
+import { MAX_TIMEOUT_MS } from "../kernel/protocol/option-checks.ts";
+import { CORE_DEFAULTS, CORE_OPTIONS } from "../kernel/protocol/options.ts";
+import { systemEnvironment } from "../kernel/time/environment.ts";
+import { whyLost } from "../services/locks/client/errors.ts";
+import { MAX_LOCK_DELAY_MS, MAX_OWNER_LENGTH } from "../services/locks/machine/messages.ts";
 import type { Arguments } from "./arguments.ts";
 import { accessOf, type ClusterAccess } from "./connection.ts";
 import { UsageError } from "./exit-codes.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { ClusterLocks, LockInfo, LockSnapshot } from "../entry/locks.ts";
-import { describeLocks, quoted } from "../locks/client/errors.ts";
+import { describeLocks, quoted } from "../services/locks/client/errors.ts";
 import { ageText, clientText, unheldNotes } from "./output/locks-report.ts";
 import type { Terminal } from "./output/terminal.ts";
 

@@ -3,7 +3,7 @@
  * The whole `viewstamp` CLI. It runs on Node, Bun and Deno, from source and, through `launch.ts`, from dist.
  * @module
  */
-import { lacksPermission } from "../protocol/permission-errors.ts";
+import { lacksPermission } from "../kernel/protocol/permission-errors.ts";
 import { exitCode } from "./exit-codes.ts";
 import { endProcess } from "./exit-process.ts";
 import { processTerminal } from "./output/terminal.ts";

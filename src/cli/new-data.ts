@@ -21,19 +21,19 @@ import {
   stat,
 } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import { DEFAULT_SKIP, type NewCluster, writeNewData } from "../offline/new-cluster.ts";
-import { ViewstampError } from "../protocol/errors.ts";
-import type { DurableState } from "../protocol/storage.ts";
-import type { ClusterId, Member } from "../protocol/view.ts";
-import { retrying } from "../storage/exhaustion.ts";
-import { isOpenElsewhere, syncDirectory } from "../storage/file/calls.ts";
-import { MUTEX_NAME } from "../storage/file/kernel-lock.ts";
-import { recordedGuard, recordGuard } from "../storage/file/secured.ts";
-import { userOf } from "../storage/file/user.ts";
-import { fileStorage } from "../storage/file.ts";
-import { firstBeside, newBeside } from "../storage/names.ts";
-import { callAsync, runAsync } from "../storage/steps.ts";
-import { systemEnvironment } from "../time/environment.ts";
+import { ViewstampError } from "../kernel/protocol/errors.ts";
+import type { DurableState } from "../kernel/protocol/storage.ts";
+import type { ClusterId, Member } from "../kernel/protocol/view.ts";
+import { retrying } from "../kernel/storage/exhaustion.ts";
+import { isOpenElsewhere, syncDirectory } from "../kernel/storage/file/calls.ts";
+import { MUTEX_NAME } from "../kernel/storage/file/kernel-lock.ts";
+import { recordedGuard, recordGuard } from "../kernel/storage/file/secured.ts";
+import { userOf } from "../kernel/storage/file/user.ts";
+import { fileStorage } from "../kernel/storage/file.ts";
+import { firstBeside, newBeside } from "../kernel/storage/names.ts";
+import { callAsync, runAsync } from "../kernel/storage/steps.ts";
+import { systemEnvironment } from "../kernel/time/environment.ts";
+import { DEFAULT_SKIP, type NewCluster, writeNewData } from "./offline/new-cluster.ts";
 
 /** A fencing token is a log index times 2^24, and must stay below 2^63. */
 const MAX_LOG_INDEX = 2 ** 39;

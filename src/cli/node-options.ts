@@ -2,8 +2,8 @@
  * A node's settings as flags: `--heartbeat-ms` for `heartbeatMs`, and so on.
  * @module
  */
-import { withLabels } from "../setup/blame.ts";
-import { flagOf, NODE_SETTINGS } from "../setup/settings.ts";
+import { withLabels } from "../hosting/setup/blame.ts";
+import { flagOf, NODE_SETTINGS } from "../hosting/setup/settings.ts";
 import type { Arguments } from "./arguments.ts";
 import type { OptionSpec, OptionSpecs } from "./option-spec.ts";
 

@@ -3,8 +3,8 @@
  * @module
  */
 
-import { refuseHiddenVariables, variableOf, variableSwitch, variableText } from "../protocol/option-checks.ts";
-import { refuseDoomedPath } from "../storage/file/doomed-paths.ts";
+import { refuseHiddenVariables, variableOf, variableSwitch, variableText } from "../kernel/protocol/option-checks.ts";
+import { refuseDoomedPath } from "../kernel/storage/file/doomed-paths.ts";
 import { readConfigFile } from "./config-file.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpecs, Setting, Settings, Variables } from "./option-spec.ts";

@@ -4,12 +4,12 @@
  * @module
  */
 
-import type { ClusterReport } from "../app/cluster-report.ts";
-import { NodeRequester } from "../client/admin/node-requester.ts";
-import { credentialOnce } from "../client/connection/credential.ts";
-import { ViewstampError } from "../protocol/errors.ts";
-import type { Viewstamp } from "../protocol/view.ts";
-import { systemEnvironment } from "../time/environment.ts";
+import { NodeRequester } from "../kernel/client/admin/node-requester.ts";
+import { credentialOnce } from "../kernel/client/connection/credential.ts";
+import { ViewstampError } from "../kernel/protocol/errors.ts";
+import type { Viewstamp } from "../kernel/protocol/view.ts";
+import { systemEnvironment } from "../kernel/time/environment.ts";
+import type { ClusterReport } from "../services/app/cluster-report.ts";
 import type { ClusterAccess } from "./connection.ts";
 import { type NodeDigest, type Verification, verificationOf } from "./output/verification.ts";
 

@@ -10,15 +10,15 @@
  * ```
  * @module
  */
-import { webSocketDialer } from "../../transports/websocket-dialer.ts";
-import type { App } from "../app/app.ts";
-import type { UntypedQueues } from "../jobs/client/types.ts";
-import type { AnyMachine } from "../machine/definition.ts";
-import { invalidOption, refuseUnknown } from "../protocol/option-checks.ts";
-import { APP_OPTION_NAMES, type AppOptions, makeApp } from "../setup/app-client.ts";
-import { environmentSource, originsBehind, withEnvironment } from "../setup/app-environment.ts";
-import { withVariablesNamed } from "../setup/blame.ts";
-import { readTls } from "../setup/setting-source.ts";
+import { webSocketDialer } from "../../transports/websocket/dialer.ts";
+import { APP_OPTION_NAMES, type AppOptions, makeApp } from "../hosting/setup/app-client.ts";
+import { environmentSource, originsBehind, withEnvironment } from "../hosting/setup/app-environment.ts";
+import { withVariablesNamed } from "../hosting/setup/blame.ts";
+import { readTls } from "../hosting/setup/setting-source.ts";
+import type { AnyMachine } from "../kernel/machine/definition.ts";
+import { invalidOption, refuseUnknown } from "../kernel/protocol/option-checks.ts";
+import type { App } from "../services/app/app.ts";
+import type { UntypedQueues } from "../services/jobs/client/types.ts";
 
 /**
  * Opens a client of a cluster. It resolves without waiting for a node, and its calls wait as in any outage. The handle
@@ -52,7 +52,7 @@ export async function open<
   }
 }
 
-export type { App, CloseOptions } from "../app/app.ts";
-export type { Commit, Committed } from "../jobs/client/commit-types.ts";
-export { type ErrorCode, MachineError, ViewstampError } from "../protocol/errors.ts";
-export type { AppOptions } from "../setup/app-client.ts";
+export type { AppOptions } from "../hosting/setup/app-client.ts";
+export { type ErrorCode, MachineError, ViewstampError } from "../kernel/protocol/errors.ts";
+export type { App, CloseOptions } from "../services/app/app.ts";
+export type { Commit, Committed } from "../services/jobs/client/commit-types.ts";

@@ -8,5 +8,5 @@
  * ```
  * @module
  */
-export { createChannels } from "../channels/channels.ts";
-export type * from "../channels/types.ts";
+export { createChannels } from "../services/channels/channels.ts";
+export type * from "../services/channels/types.ts";

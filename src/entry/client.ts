@@ -12,20 +12,20 @@
  * @module
  */
 
-import { webSocketDialer } from "../../transports/websocket-dialer.ts";
-import { CLIENT_SERVICES } from "../app/services.ts";
+import { webSocketDialer } from "../../transports/websocket/dialer.ts";
 import {
   type ClientMembers,
   connectClient,
   type MachineClient,
   type MachineClientOptions,
   type MachinesClient,
-} from "../client/connect.ts";
-import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../client/options.ts";
-import type { AnyMachine } from "../machine/definition.ts";
-import { refuseUnknown } from "../protocol/option-checks.ts";
-import type { Transport } from "../protocol/transport.ts";
-import { systemEnvironment, warn } from "../time/environment.ts";
+} from "../kernel/client/connect.ts";
+import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../kernel/client/options.ts";
+import type { AnyMachine } from "../kernel/machine/definition.ts";
+import { refuseUnknown } from "../kernel/protocol/option-checks.ts";
+import type { Transport } from "../kernel/protocol/transport.ts";
+import { systemEnvironment, warn } from "../kernel/time/environment.ts";
+import { CLIENT_SERVICES } from "../services/app/services.ts";
 
 /** The options that every form of `connect` takes. */
 export interface ClusterConnection extends ClientTuning {
@@ -81,7 +81,7 @@ export async function connect(options: ClusterConnection): Promise<ClientMembers
   return connectClient(complete as MachineClientOptions<AnyMachine>);
 }
 
-export { type CheckedController, checkedController } from "../client/checked-signal.ts";
+export { type CheckedController, checkedController } from "../kernel/client/checked-signal.ts";
 export type {
   Caller,
   CallsOf,
@@ -92,7 +92,7 @@ export type {
   MachinesClient,
   MethodsOf,
   QueryCaller,
-} from "../client/connect.ts";
+} from "../kernel/client/connect.ts";
 export type {
   CallOptions,
   CommandOptions,
@@ -100,9 +100,9 @@ export type {
   LiveSession,
   QueryOptions,
   SessionChange,
-} from "../client/contract.ts";
-export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
-export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
+} from "../kernel/client/contract.ts";
+export type { ClientCredential, ClientTuning, ClusterAddresses } from "../kernel/client/options.ts";
+export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../kernel/protocol/errors.ts";
 export type {
   Closed,
   Connection,
@@ -111,5 +111,5 @@ export type {
   Listener,
   ListenOptions,
   Transport,
-} from "../protocol/transport.ts";
+} from "../kernel/protocol/transport.ts";
 export type * from "./machine-types.ts";

@@ -4,21 +4,21 @@
  */
 
 import { type MemoryNetwork, memory, memoryNetwork } from "../../transports/memory.ts";
-import type { MachineClient, MachinesClient } from "../client/connect.ts";
-import type { ClientTuning } from "../client/options.ts";
-import type { AnyMachine } from "../machine/definition.ts";
-import type { NodeStatus } from "../protocol/client-messages.ts";
-import type { Timer } from "../protocol/environment.ts";
-import { ViewstampError } from "../protocol/errors.ts";
-import { shownValue } from "../protocol/option-checks.ts";
-import type { Storage } from "../protocol/storage.ts";
-import type { Transport } from "../protocol/transport.ts";
-import type { NodeId } from "../protocol/view.ts";
-import type { ReplicaEvent } from "../replica/contract.ts";
-import type { ReplicaDriver } from "../replica/replica.ts";
-import type { ReplicaOptions } from "../replica/setup/options.ts";
-import { memoryStorage } from "../storage/memory.ts";
-import { systemEnvironment } from "../time/environment.ts";
+import type { MachineClient, MachinesClient } from "../kernel/client/connect.ts";
+import type { ClientTuning } from "../kernel/client/options.ts";
+import type { AnyMachine } from "../kernel/machine/definition.ts";
+import type { NodeStatus } from "../kernel/protocol/client-messages.ts";
+import type { Timer } from "../kernel/protocol/environment.ts";
+import { ViewstampError } from "../kernel/protocol/errors.ts";
+import { shownValue } from "../kernel/protocol/option-checks.ts";
+import type { Storage } from "../kernel/protocol/storage.ts";
+import type { Transport } from "../kernel/protocol/transport.ts";
+import type { NodeId } from "../kernel/protocol/view.ts";
+import type { ReplicaEvent } from "../kernel/replica/contract.ts";
+import type { ReplicaDriver } from "../kernel/replica/replica.ts";
+import type { ReplicaOptions } from "../kernel/replica/setup/options.ts";
+import { memoryStorage } from "../kernel/storage/memory.ts";
+import { systemEnvironment } from "../kernel/time/environment.ts";
 import { type ConnectManyOptions, connect } from "./client.ts";
 
 /**
@@ -115,7 +115,7 @@ export async function startCluster(options: AnyClusterOptions): Promise<LocalClu
       "InvalidOptions",
       `nodes must be a whole number from 1 to ${MAX_NODES}, not ${shownValue(nodes)}`,
     );
-  const { loadPlatform, resolveSetup, startDriver } = await import("../setup/node-code.ts");
+  const { loadPlatform, resolveSetup, startDriver } = await import("../hosting/setup/node-code.ts");
   // Connections in memory use no file descriptors, so the limit on open files does not apply.
   const { security } = await loadPlatform(options);
   const cluster = new Cluster(options, nodes, (node) => startDriver(resolveSetup(node, { security })));

@@ -12,10 +12,11 @@
  * ```
  * @module
  */
-import { type StorageFixture, storageSuite } from "../conformance/storage.ts";
-import type { ConformanceTest } from "../conformance/suite.ts";
-import { type TransportFixture, transportSuite } from "../conformance/transport.ts";
-import { invalidOption } from "../protocol/option-checks.ts";
+
+import { invalidOption } from "../kernel/protocol/option-checks.ts";
+import { type StorageFixture, storageSuite } from "../testing/conformance/storage.ts";
+import type { ConformanceTest } from "../testing/conformance/suite.ts";
+import { type TransportFixture, transportSuite } from "../testing/conformance/transport.ts";
 
 export type { ConformanceTest, StorageFixture, TransportFixture };
 

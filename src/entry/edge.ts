@@ -11,22 +11,22 @@
  * ```
  * @module
  */
-import { addressesOf, normalizeAddress } from "../client/connection/cluster-list.ts";
-import { MAX_BATCH_CALLS } from "../client/http/batches.ts";
-import { PendingAcks } from "../edge/acks.ts";
-import { kvCalls, machineCalls } from "../edge/calls.ts";
-import { checkOptions } from "../edge/checks.ts";
-import { ClusterChoice } from "../edge/cluster-choice.ts";
-import { Cohorts } from "../edge/cohort.ts";
-import { commit } from "../edge/commit.ts";
-import { jobCalls } from "../edge/jobs.ts";
-import { type LockCallback, requestLock } from "../edge/locks.ts";
-import { Requests } from "../edge/requests.ts";
-import type { Settings } from "../edge/send.ts";
-import type { EdgeApp, EdgeClientOptions, EdgeLockOptions } from "../edge/types.ts";
-import type { UntypedQueues } from "../jobs/client/types.ts";
-import { checkOption } from "../protocol/option-checks.ts";
-import { systemClock } from "../time/clock.ts";
+import { addressesOf, normalizeAddress } from "../kernel/client/connection/cluster-list.ts";
+import { MAX_BATCH_CALLS } from "../kernel/client/http/batches.ts";
+import { checkOption } from "../kernel/protocol/option-checks.ts";
+import { systemClock } from "../kernel/time/clock.ts";
+import { PendingAcks } from "../services/edge/acks.ts";
+import { kvCalls, machineCalls } from "../services/edge/calls.ts";
+import { checkOptions } from "../services/edge/checks.ts";
+import { ClusterChoice } from "../services/edge/cluster-choice.ts";
+import { Cohorts } from "../services/edge/cohort.ts";
+import { commit } from "../services/edge/commit.ts";
+import { jobCalls } from "../services/edge/jobs.ts";
+import { type LockCallback, requestLock } from "../services/edge/locks.ts";
+import { Requests } from "../services/edge/requests.ts";
+import type { Settings } from "../services/edge/send.ts";
+import type { EdgeApp, EdgeClientOptions, EdgeLockOptions } from "../services/edge/types.ts";
+import type { UntypedQueues } from "../services/jobs/client/types.ts";
 
 /**
  * Creates a client of a cluster's HTTP API. It does no I/O until it is called, so it can be a module-level constant.
@@ -84,13 +84,14 @@ function globalFetch(url: string, init: RequestInit): Promise<Response> {
   return fetch(url, init);
 }
 
-export type { Caller } from "../client/connect.ts";
-export type { ClusterAddresses } from "../client/connection/cluster-list.ts";
-export type { CallOptions } from "../client/contract.ts";
-export type { ClientCredential } from "../client/options.ts";
-export type * from "../edge/types.ts";
-export type { Commit, Committed } from "../jobs/client/commit-types.ts";
-export type { AddOptions, PauseOptions, QueueName, UntypedQueues } from "../jobs/client/types.ts";
+export type { Caller } from "../kernel/client/connect.ts";
+export type { ClusterAddresses } from "../kernel/client/connection/cluster-list.ts";
+export type { CallOptions } from "../kernel/client/contract.ts";
+export type { ClientCredential } from "../kernel/client/options.ts";
+export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../kernel/protocol/errors.ts";
+export type * from "../services/edge/types.ts";
+export type { Commit, Committed } from "../services/jobs/client/commit-types.ts";
+export type { AddOptions, PauseOptions, QueueName, UntypedQueues } from "../services/jobs/client/types.ts";
 export type {
   Added,
   EndedJob,
@@ -102,6 +103,5 @@ export type {
   ListOptions,
   QueueLimits,
   StreamEvent,
-} from "../jobs/machine/calls.ts";
-export type { Lock, LockMode, LockOptions } from "../locks/client/types.ts";
-export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
+} from "../services/jobs/machine/calls.ts";
+export type { Lock, LockMode, LockOptions } from "../services/locks/client/types.ts";

@@ -14,17 +14,17 @@
  * @module
  */
 
-import { webSocketDialer } from "../../transports/websocket-dialer.ts";
-import { CLIENT_SERVICES } from "../app/services.ts";
-import { connectCore } from "../client/core.ts";
-import { MAX_SLOTS, TUNING_NAMES } from "../client/options.ts";
-import { commit } from "../commit/client.ts";
-import { JobClient } from "../jobs/client/client.ts";
-import type { UntypedQueues } from "../jobs/client/types.ts";
-import { JOBS_SIGNATURE } from "../jobs/machine/signature.ts";
-import { refuseUnknown } from "../protocol/option-checks.ts";
-import { processName } from "../setup/process-name.ts";
-import { systemEnvironment, warn } from "../time/environment.ts";
+import { webSocketDialer } from "../../transports/websocket/dialer.ts";
+import { processName } from "../hosting/setup/process-name.ts";
+import { connectCore } from "../kernel/client/core.ts";
+import { MAX_SLOTS, TUNING_NAMES } from "../kernel/client/options.ts";
+import { refuseUnknown } from "../kernel/protocol/option-checks.ts";
+import { systemEnvironment, warn } from "../kernel/time/environment.ts";
+import { CLIENT_SERVICES } from "../services/app/services.ts";
+import { commit } from "../services/commit/client.ts";
+import { JobClient } from "../services/jobs/client/client.ts";
+import type { UntypedQueues } from "../services/jobs/client/types.ts";
+import { JOBS_SIGNATURE } from "../services/jobs/machine/signature.ts";
 import type { ClusterConnection } from "./client.ts";
 
 /** Options of `connectJobs`. `sessionTtlMs` is how long the jobs of a dead worker wait for their next attempt. */
@@ -57,14 +57,14 @@ export async function connectJobs<Queues extends object = UntypedQueues, Returns
   return new JobClient(core, commit, { ...options, host: processName() });
 }
 
-export type { CallOptions, LiveOptions, QueryOptions } from "../client/contract.ts";
-export type { ClientCredential, ClientTuning, ClusterAddresses } from "../client/options.ts";
-export type { JobClient } from "../jobs/client/client.ts";
-export { PermanentError, RetryAfter } from "../jobs/client/failures.ts";
-export type * from "../jobs/client/types.ts";
-export type * from "../jobs/client/work-types.ts";
-export type { JobsCommands, JobsQueries } from "../jobs/machine/call-table.ts";
-export type * from "../jobs/machine/calls.ts";
-export { type JobsMachine, viewstampJobs } from "../jobs/machine/machine.ts";
-export { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
+export type { CallOptions, LiveOptions, QueryOptions } from "../kernel/client/contract.ts";
+export type { ClientCredential, ClientTuning, ClusterAddresses } from "../kernel/client/options.ts";
+export { type ErrorCode, ViewstampError } from "../kernel/protocol/errors.ts";
+export type { JobClient } from "../services/jobs/client/client.ts";
+export { PermanentError, RetryAfter } from "../services/jobs/client/failures.ts";
+export type * from "../services/jobs/client/types.ts";
+export type * from "../services/jobs/client/work-types.ts";
+export type { JobsCommands, JobsQueries } from "../services/jobs/machine/call-table.ts";
+export type * from "../services/jobs/machine/calls.ts";
+export { type JobsMachine, viewstampJobs } from "../services/jobs/machine/machine.ts";
 export type { ClusterConnection } from "./client.ts";

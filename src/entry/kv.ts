@@ -11,11 +11,11 @@
  * @module
  */
 
-export type { LiveOptions } from "../client/contract.ts";
-export { entriesOf } from "../kv/client/entries.ts";
-export type * from "../kv/machine.ts";
+export type { LiveOptions } from "../kernel/client/contract.ts";
+export type { VersionedMap } from "../kernel/util/versioned-map.ts";
+export { entriesOf } from "../services/kv/client/entries.ts";
+export type * from "../services/kv/machine.ts";
 // The values are listed by name, because esbuild does not initialize a module that is reached through `export *` and
 // also by a dynamic import.
-export { kv, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../kv/machine.ts";
-export type { VersionedMap } from "../util/versioned-map.ts";
+export { kv, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../services/kv/machine.ts";
 export type * from "./machine-types.ts";

@@ -2,7 +2,7 @@
  * The types that a machine's definition refers to. Each entry point that takes or exports a machine exports them.
  * @module
  */
-export type * from "../machine/definition.ts";
+export type * from "../kernel/machine/definition.ts";
 export type {
   IsIdentifier,
   KnownKeys,
@@ -11,6 +11,6 @@ export type {
   RESERVED_NAMES,
   Refused,
   ReservedName,
-} from "../machine/names.ts";
-export type { SessionId } from "../protocol/session.ts";
-export type { Viewstamp } from "../protocol/view.ts";
+} from "../kernel/machine/names.ts";
+export type { SessionId } from "../kernel/protocol/session.ts";
+export type { Viewstamp } from "../kernel/protocol/view.ts";

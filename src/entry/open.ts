@@ -3,14 +3,14 @@
  * @module
  */
 
-import type { App } from "../app/app.ts";
-import type { UntypedQueues } from "../jobs/client/types.ts";
-import type { AnyMachine } from "../machine/definition.ts";
-import { rethrowTyped } from "../protocol/permission-errors.ts";
-import type { AppNode, OpenOptions } from "../setup/open-options.ts";
+import type { AppNode, OpenOptions } from "../hosting/setup/open-options.ts";
+import type { AnyMachine } from "../kernel/machine/definition.ts";
+import { rethrowTyped } from "../kernel/protocol/permission-errors.ts";
+import type { App } from "../services/app/app.ts";
+import type { UntypedQueues } from "../services/jobs/client/types.ts";
 
 /** Loaded on demand, as a browser lacks its modules. Waiting calls share it, or Bun may resume them out of order. */
-let host: Promise<typeof import("../host/open-host.ts")> | undefined;
+let host: Promise<typeof import("../hosting/host/open-host.ts")> | undefined;
 
 /**
  * Opens a handle for locks, keys, jobs and your own machines.
@@ -36,6 +36,6 @@ export async function open<
 >(
   options: OpenOptions<Machines> = {},
 ): Promise<App<Queues, Returns, Machines> & { readonly node: AppNode | undefined }> {
-  const { loadAndOpen } = await (host ??= import("../host/open-host.ts")).finally(() => (host = undefined));
+  const { loadAndOpen } = await (host ??= import("../hosting/host/open-host.ts")).finally(() => (host = undefined));
   return (await loadAndOpen(options).catch(rethrowTyped)) as never;
 }

@@ -22,10 +22,10 @@ import {
   type TracerProvider,
   trace,
 } from "@opentelemetry/api";
-import { type TracedWork, type Tracer, tracing } from "../common/tracing.ts";
-import type { Committed } from "../jobs/client/commit-types.ts";
-import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
-import { VERSION } from "../protocol/release.ts";
+import { checkOption, refuseUnknown } from "../kernel/protocol/option-checks.ts";
+import { VERSION } from "../kernel/protocol/release.ts";
+import { type TracedWork, type Tracer, tracing } from "../services/common/tracing.ts";
+import type { Committed } from "../services/jobs/client/commit-types.ts";
 
 /** The clients send these for many callers at once, so they belong to no single trace. */
 const SHARED_CALLS = /^(locks\.|viewstampJobs\.(work|fire|follow)$)/;

@@ -15,7 +15,9 @@
  *
  * @module
  */
-export { ClusterLocks } from "../locks/cluster-locks.ts";
+
+export { ViewstampError } from "../kernel/protocol/errors.ts";
+export { ClusterLocks } from "../services/locks/cluster-locks.ts";
 export {
   ExecutionError,
   type ExecutionStats,
@@ -26,5 +28,4 @@ export {
   type RedlockRoutine,
   type RedlockSettings,
   ResourceLockedError,
-} from "../locks/recipes/redlock.ts";
-export { ViewstampError } from "../protocol/errors.ts";
+} from "../services/locks/recipes/redlock.ts";

@@ -23,10 +23,10 @@ export type {
   MachineClient,
   MachinesClient,
   QueryCaller,
-} from "../client/connect.ts";
-export type { CallOptions, LiveSession, QueryOptions, SessionChange } from "../client/contract.ts";
-export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../protocol/errors.ts";
-export { type SimulationFailure, type SimulationReport, simulate } from "../simulator/simulate.ts";
+} from "../kernel/client/connect.ts";
+export type { CallOptions, LiveSession, QueryOptions, SessionChange } from "../kernel/client/contract.ts";
+export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../kernel/protocol/errors.ts";
+export { type SimulationFailure, type SimulationReport, simulate } from "../testing/simulator/simulate.ts";
 export {
   faultKinds,
   type SimulatedEnd,
@@ -34,7 +34,12 @@ export {
   type SimulateMachinesOptions,
   type SimulateOptions,
   type StatesOf,
-} from "../simulator/simulate-options.ts";
-export type { SimulatedRandom, SimulatedRound } from "../simulator/workload/user.ts";
-export type { CallFacts, NamedCall, SimulatedCall, SimulatedOutcome } from "../simulator/workload/user-calls.ts";
+} from "../testing/simulator/simulate-options.ts";
+export type { SimulatedRandom, SimulatedRound } from "../testing/simulator/workload/user.ts";
+export type {
+  CallFacts,
+  NamedCall,
+  SimulatedCall,
+  SimulatedOutcome,
+} from "../testing/simulator/workload/user-calls.ts";
 export type * from "./machine-types.ts";

@@ -13,30 +13,36 @@
  * @module
  */
 
-import { type App, appOn, calledMachines, reservedSlots } from "../app/app.ts";
-import { CLIENT_SERVICES } from "../app/services.ts";
-import { AcceptedWrites } from "../client/accepted-writes.ts";
-import { typedClient } from "../client/connect.ts";
-import { PromiseClient } from "../client/core.ts";
-import { numbersOf } from "../client/options.ts";
-import { withSystem } from "../gateway/assembly.ts";
-import { runningJobs } from "../jobs/client/client.ts";
-import type { UntypedQueues } from "../jobs/client/types.ts";
-import { viewstampJobs } from "../jobs/machine/machine.ts";
-import { kv } from "../kv/machine.ts";
-import { locks } from "../locks/machine/machine.ts";
-import { checkMachines } from "../machine/combine.ts";
-import type { AnyMachine } from "../machine/definition.ts";
-import { Combination } from "../machine/replicated.ts";
-import { checkNumber, checkOption, checkWhole, MAX_TIMEOUT_MS, refuseUnknown } from "../protocol/option-checks.ts";
-import { CORE_DEFAULTS } from "../protocol/options.ts";
-import { MachineChecks } from "../replica/checks/machine-checks.ts";
+import { AcceptedWrites } from "../kernel/client/accepted-writes.ts";
+import { typedClient } from "../kernel/client/connect.ts";
+import { PromiseClient } from "../kernel/client/core.ts";
+import { numbersOf } from "../kernel/client/options.ts";
+import { checkMachines } from "../kernel/machine/combine.ts";
+import type { AnyMachine } from "../kernel/machine/definition.ts";
+import { Combination } from "../kernel/machine/replicated.ts";
+import {
+  checkNumber,
+  checkOption,
+  checkWhole,
+  MAX_TIMEOUT_MS,
+  refuseUnknown,
+} from "../kernel/protocol/option-checks.ts";
+import { CORE_DEFAULTS } from "../kernel/protocol/options.ts";
+import { MachineChecks } from "../kernel/replica/checks/machine-checks.ts";
+import { systemEnvironment, warn } from "../kernel/time/environment.ts";
+import { printable } from "../kernel/util/printable.ts";
+import { type App, appOn, calledMachines, reservedSlots } from "../services/app/app.ts";
+import { CLIENT_SERVICES } from "../services/app/services.ts";
+import { withSystem } from "../services/gateway/assembly.ts";
+import { runningJobs } from "../services/jobs/client/client.ts";
+import type { UntypedQueues } from "../services/jobs/client/types.ts";
+import { viewstampJobs } from "../services/jobs/machine/machine.ts";
+import { kv } from "../services/kv/machine.ts";
+import { locks } from "../services/locks/machine/machine.ts";
 import { TestClock } from "../testing/clock.ts";
 import { Driver } from "../testing/driver.ts";
 import { TestEngine } from "../testing/engine.ts";
 import { resultWithWarning } from "../testing/stalled-results.ts";
-import { systemEnvironment, warn } from "../time/environment.ts";
-import { printable } from "../util/printable.ts";
 
 /** The options of `openTest`. */
 export interface TestOptions<Machines extends readonly AnyMachine[] = readonly AnyMachine[]> {

@@ -2,7 +2,7 @@
  * The clock of `openTest`. It never reads a real clock, so fake timers cannot move it.
  * @module
  */
-import type { Environment, Timer } from "../protocol/environment.ts";
+import type { Environment, Timer } from "../kernel/protocol/environment.ts";
 
 interface TestTimer extends Timer {
   readonly dueAt: number;

@@ -2,10 +2,10 @@
  * `advance` and `drain` of `openTest`: they decide when the application is at rest, and move time only then.
  * @module
  */
-import { sleep } from "../client/aborts.ts";
-import { closedError } from "../client/errors.ts";
-import type { Environment } from "../protocol/environment.ts";
-import { ViewstampError } from "../protocol/errors.ts";
+import { sleep } from "../kernel/client/aborts.ts";
+import { closedError } from "../kernel/client/errors.ts";
+import type { Environment } from "../kernel/protocol/environment.ts";
+import { ViewstampError } from "../kernel/protocol/errors.ts";
 import type { TestClock } from "./clock.ts";
 import type { TestEngine } from "./engine.ts";
 

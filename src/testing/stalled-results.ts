@@ -3,9 +3,9 @@
  * @module
  */
 
-import type { JobClient } from "../jobs/client/client.ts";
-import type { Environment } from "../protocol/environment.ts";
-import { printable } from "../util/printable.ts";
+import type { Environment } from "../kernel/protocol/environment.ts";
+import { printable } from "../kernel/util/printable.ts";
+import type { JobClient } from "../services/jobs/client/client.ts";
 
 /** Below the 5 s after which most test runners give up. */
 const WARN_AFTER_MS = 3000;

@@ -7,9 +7,9 @@ import { keyvStore } from "../../src/adapters/keyv.ts";
 import { connect } from "../../src/entry/client.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { issueCredential } from "../../src/setup/issue-credential.ts";
+import { issueCredential } from "../../src/hosting/setup/issue-credential.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
-import { Cluster } from "../http/cluster.ts";
+import { Cluster } from "../hosting/http/cluster.ts";
 import { cleanUp } from "../transports/recorder.ts";
 import recorded from "./keyv-recorded.json" with { type: "json" };
 

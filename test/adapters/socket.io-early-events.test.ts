@@ -8,10 +8,10 @@ import { startCluster } from "../../mod.ts";
 import { MAX_HELD_BYTES } from "../../src/adapters/socket.io/held-events.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { Random } from "../../src/simulator/world/random.ts";
+import { Random } from "../../src/testing/simulator/world/random.ts";
 import { until } from "../harness/virtual-time.ts";
 import { HANG_MS } from "../harness/within.ts";
-import { seedsOf } from "../jobs/runs.ts";
+import { seedsOf } from "../services/jobs/runs.ts";
 import { test } from "./socket.io-time.ts";
 
 /** One server, whose requests wait for the cluster until `resume`. */

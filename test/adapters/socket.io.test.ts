@@ -11,7 +11,7 @@ import { newReader, seal } from "../../src/adapters/socket.io/sealing.ts";
 import { createAdapter } from "../../src/adapters/socket.io.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { openTest } from "../../src/entry/testing.ts";
-import { systemClock } from "../../src/time/clock.ts";
+import { systemClock } from "../../src/kernel/time/clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { block, skipTo, until } from "../harness/virtual-time.ts";
 import { HANG_MS, within } from "../harness/within.ts";

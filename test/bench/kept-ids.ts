@@ -1,6 +1,6 @@
 // The memory of a million kept ids, and the longest entry that frees them. Run with `node --expose-gc`.
-import { RETAINED_JOBS, RETAINED_MS } from "../../src/jobs/machine/limits.ts";
-import { done, Replica } from "../jobs/support.ts";
+import { RETAINED_JOBS, RETAINED_MS } from "../../src/services/jobs/machine/limits.ts";
+import { done, Replica } from "../services/jobs/support.ts";
 
 const IDS = 1_000_000;
 const replica = new Replica();

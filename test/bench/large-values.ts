@@ -2,13 +2,13 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
-import { encodeValue } from "../../src/protocol/codec/values.ts";
-import type { Connection, Transport } from "../../src/protocol/transport.ts";
-import { startReplica } from "../../src/setup/replica.ts";
-import { memoryStorage } from "../../src/storage/memory.ts";
+import { startReplica } from "../../src/hosting/setup/replica.ts";
+import { encodeValue } from "../../src/kernel/protocol/codec/values.ts";
+import type { Connection, Transport } from "../../src/kernel/protocol/transport.ts";
+import { memoryStorage } from "../../src/kernel/storage/memory.ts";
 import { memoryNetwork } from "../../transports/memory.ts";
-import type { Loose } from "../jobs/support.ts";
 import { smallNodes } from "../memory/nodes.ts";
+import type { Loose } from "../services/jobs/support.ts";
 
 const BYTES = 10 * 2 ** 20;
 const STEPS = 1000;

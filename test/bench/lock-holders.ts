@@ -8,8 +8,8 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { clusterStatus } from "../../src/client/admin/admin.ts";
-import { systemEnvironment } from "../../src/time/environment.ts";
+import { clusterStatus } from "../../src/kernel/client/admin/admin.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { bundle, printTable, startViewstamp, stopServers } from "./servers.ts";
 

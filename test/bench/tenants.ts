@@ -1,5 +1,5 @@
 // What stopped tenants cost the others, in the machine alone.
-import { done, type Loose, Replica } from "../jobs/support.ts";
+import { done, type Loose, Replica } from "../services/jobs/support.ts";
 
 const GROUPS = 10_000;
 const BACKLOG = 200_000;

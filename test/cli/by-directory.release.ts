@@ -7,8 +7,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { PATIENT_NODE } from "../harness/patient.ts";
 import { within } from "../harness/within.ts";
-import { counter } from "../host/counter.ts";
-import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "../host/support.ts";
+import { counter } from "../hosting/host/counter.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "../hosting/host/support.ts";
 import { root } from "../runtimes.ts";
 import { cleanUp, folder, freeUrl, PATIENTLY, saysOnly, serve, start, viewstamp, viewstampWith } from "./support.ts";
 
@@ -16,7 +16,7 @@ test.after.each(closeAll);
 test.after(cleanUp);
 
 const secret = "0123456789abcdef".repeat(4);
-const counterUrl = new URL("../host/counter.ts", import.meta.url).href;
+const counterUrl = new URL("../hosting/host/counter.ts", import.meta.url).href;
 const node = (data, options = {}) => opened({ data, machines: [counter], closeMs: 5000, ...options });
 const line = (child, matches) => within("the command's next line", child.waitFor(matches));
 
@@ -131,7 +131,7 @@ test("a stopped directory is saved with its own machines, and never if it is cor
   await closeAll();
   const save = (file, ...more) => viewstamp("snapshot", "save", `${data}.${file}`, "--data", data, ...more);
   assert.match((await save("backup")).err, "--machine FILE");
-  const { code, err } = await save("backup", "--machine", join(root, "test/host/counter.ts"));
+  const { code, err } = await save("backup", "--machine", join(root, "test/hosting/host/counter.ts"));
   assert.equal([code, err], [0, ""]);
   await output("snapshot", "restore", `${data}.backup`, "--data", restored);
   assert.is(await (await opened({ data: restored, machines: [counter] })).machines.counter.add(1), 8);

@@ -2,7 +2,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { defineMachine, issueCredential } from "../../mod.ts";
 import { kv as builtInKv } from "../../src/entry/kv.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import notes from "../compat/notes-machine.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp, fed, fileWith, oneNode, saysOnly, viewstampWith } from "./support.ts";

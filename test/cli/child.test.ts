@@ -8,12 +8,12 @@ import { runChild } from "../../src/cli/child/run.ts";
 import { WindowsSupervisor } from "../../src/cli/child/windows.ts";
 import { runHolding } from "../../src/cli/commands/lock.ts";
 import { catchableSignals } from "../../src/cli/signals.ts";
-import { ClusterLocks } from "../../src/locks/cluster-locks.ts";
+import { ClusterLocks } from "../../src/services/locks/cluster-locks.ts";
 import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
-import { FakeCore, FakeLockService } from "../locks/fake-lock-service.ts";
-import { inTime, watch } from "../locks/support.ts";
 import { root } from "../runtimes.ts";
+import { FakeCore, FakeLockService } from "../services/locks/fake-lock-service.ts";
+import { inTime, watch } from "../services/locks/support.ts";
 import { at, folder, isAlive, print, printed, run, sleep, written } from "./child-support.ts";
 import { recordingTerminal } from "./recording-terminal.ts";
 

@@ -6,8 +6,8 @@ import { generateSecret, issueCredential } from "../../mod.ts";
 import { connectJobs, type JobClient, viewstampJobs } from "../../src/entry/jobs.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";
-import { Cluster } from "../http/cluster.ts";
-import { gate } from "../jobs/support.ts";
+import { Cluster } from "../hosting/http/cluster.ts";
+import { gate } from "../services/jobs/support.ts";
 import { cleanUp as stopNodes } from "../transports/recorder.ts";
 import { cleanUp, saysOnly, viewstampWith } from "./support.ts";
 

@@ -5,7 +5,7 @@ import type { AddressInfo } from "node:net";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
-import { kv, MAX_VALUE_BYTES } from "../../src/kv/machine.ts";
+import { kv, MAX_VALUE_BYTES } from "../../src/services/kv/machine.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { cleanUp, fed, freeUrl, oneNode, PATIENTLY, piped, saysOnly, viewstamp, viewstampWith } from "./support.ts";
 

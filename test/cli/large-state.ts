@@ -1,5 +1,5 @@
 import { connect } from "../../mod.ts";
-import { kv } from "../../src/kv/machine.ts";
+import { kv } from "../../src/services/kv/machine.ts";
 
 /** Makes the state too large to be saved at a pause, so that a kill leaves commands to replay. */
 export async function enlargeState(cluster) {

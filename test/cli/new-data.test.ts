@@ -16,11 +16,11 @@ import process from "node:process";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { createDirectories, replaceData } from "../../src/cli/new-data.ts";
-import { firstView, type NewCluster } from "../../src/offline/new-cluster.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
-import { fileStorage } from "../../src/storage/file.ts";
+import { firstView, type NewCluster } from "../../src/cli/offline/new-cluster.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
+import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { condition, needing, PATCHABLE_FS, POSIX } from "../harness/needs.ts";
-import { close, open } from "../storage/drive.ts";
+import { close, open } from "../kernel/storage/drive.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-new-data-"));
 const members = ["a", "b"].map((id) => ({ id, incarnation: `i${id}`, url: `ws://${id}:1` }));

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { signalCode } from "../../src/cli/signals.ts";
-import type { Transport } from "../../src/protocol/transport.ts";
+import type { Transport } from "../../src/kernel/protocol/transport.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Child } from "../harness/child.ts";
 import { needing, POSIX } from "../harness/needs.ts";

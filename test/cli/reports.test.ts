@@ -1,11 +1,11 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { type NodeAnswer, reportOf } from "../../src/app/cluster-report.ts";
 import { eventJson, eventText } from "../../src/cli/output/event-log.ts";
 import { reportLines } from "../../src/cli/output/status-report.ts";
 import { makeStyle } from "../../src/cli/output/terminal.ts";
-import type { NodeStatus } from "../../src/protocol/client-messages.ts";
-import type { Member, View } from "../../src/protocol/view.ts";
+import type { NodeStatus } from "../../src/kernel/protocol/client-messages.ts";
+import type { Member, View } from "../../src/kernel/protocol/view.ts";
+import { type NodeAnswer, reportOf } from "../../src/services/app/cluster-report.ts";
 
 function member(id: string): Member {
   return { id, incarnation: `${id}-1`, url: `ws://${id}:1` };

@@ -11,7 +11,7 @@ import { AwsClient } from "aws4fetch";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
-import { kv } from "../../src/kv/machine.ts";
+import { kv } from "../../src/services/kv/machine.ts";
 import type { Child } from "../harness/child.ts";
 import { freePorts } from "../harness/ports.ts";
 import { within } from "../harness/within.ts";

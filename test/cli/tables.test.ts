@@ -2,12 +2,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../mod.ts";
-import { AGREEMENT_MS } from "../../src/rsm/calendar/agreement.ts";
-import { systemClock } from "../../src/time/clock.ts";
+import { AGREEMENT_MS } from "../../src/kernel/rsm/calendar/agreement.ts";
+import { systemClock } from "../../src/kernel/time/clock.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { MARKUP, shop } from "../harness/shop.ts";
-import { Cluster } from "../http/cluster.ts";
-import { closeAll, pageUrl } from "../http/dashboard/rig.ts";
+import { Cluster } from "../hosting/http/cluster.ts";
+import { closeAll, pageUrl } from "../hosting/http/dashboard/rig.ts";
 import { cleanUp, saysOnly, viewstampWith } from "./support.ts";
 
 const secret = generateSecret();

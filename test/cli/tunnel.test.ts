@@ -7,7 +7,7 @@ import { reportLines } from "../../src/cli/output/status-report.ts";
 import { makeStyle } from "../../src/cli/output/terminal.ts";
 import { verifyStates } from "../../src/cli/verify-states.ts";
 import { kv } from "../../src/entry/kv.ts";
-import type { Transport } from "../../src/protocol/transport.ts";
+import type { Transport } from "../../src/kernel/protocol/transport.ts";
 import { memory } from "../../transports/memory.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { until } from "../harness/until.ts";

@@ -5,11 +5,11 @@ import process from "node:process";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { open } from "../../src/entry/app.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
-import { invalidOption, variableOf } from "../../src/protocol/option-checks.ts";
-import { CORE_NAMES } from "../../src/replica/setup/core-options.ts";
-import { withVariablesNamed } from "../../src/setup/blame.ts";
-import { flagOf } from "../../src/setup/settings.ts";
+import { withVariablesNamed } from "../../src/hosting/setup/blame.ts";
+import { flagOf } from "../../src/hosting/setup/settings.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
+import { invalidOption, variableOf } from "../../src/kernel/protocol/option-checks.ts";
+import { CORE_NAMES } from "../../src/kernel/replica/setup/core-options.ts";
 import { cleanUp, folder, viewstampWith } from "./support.ts";
 
 const file = join(folder, "a-file");

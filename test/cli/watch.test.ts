@@ -7,7 +7,7 @@ import { createInterface } from "node:readline";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
-import { kv } from "../../src/kv/machine.ts";
+import { kv } from "../../src/services/kv/machine.ts";
 import { onPacedClock } from "../harness/paced-clock.ts";
 import { commandFor } from "../harness/program.ts";
 import { within } from "../harness/within.ts";

@@ -2,8 +2,8 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, sep } from "node:path";
 import { brotliCompressSync, brotliDecompressSync, constants } from "node:zlib";
-import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
-import type { Loose } from "../jobs/support.ts";
+import { decodeValue, encodeValue } from "../../src/kernel/protocol/codec/values.ts";
+import type { Loose } from "../services/jobs/support.ts";
 
 export type Files = Record<string, Uint8Array>;
 

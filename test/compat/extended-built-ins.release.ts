@@ -6,10 +6,10 @@ import * as v from "valibot";
 import { command, connect, defineMachine, startReplica } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";
-import { fileStorage } from "../../src/storage/file.ts";
+import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
-import { newDirectory } from "../host/support.ts";
+import { newDirectory } from "../hosting/host/support.ts";
 import { unpackRecording } from "./upgrades.ts";
 
 const PROGRAMS = { "0.1.0": () => 2, "0.5.0": ({ version }) => version + 1 };

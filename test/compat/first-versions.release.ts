@@ -2,12 +2,12 @@
 // releases. Each log holds generated calls, valid and invalid, with digests of what that release's source gave.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { withSystem } from "../../src/gateway/assembly.ts";
-import { kv } from "../../src/kv/machine.ts";
-import { locks } from "../../src/locks/machine/machine.ts";
-import { replicated } from "../../src/machine/replicated.ts";
-import { Replica } from "../jobs/support.ts";
-import { jobsVersion } from "../jobs/versions.ts";
+import { replicated } from "../../src/kernel/machine/replicated.ts";
+import { withSystem } from "../../src/services/gateway/assembly.ts";
+import { kv } from "../../src/services/kv/machine.ts";
+import { locks } from "../../src/services/locks/machine/machine.ts";
+import { Replica } from "../services/jobs/support.ts";
+import { jobsVersion } from "../services/jobs/versions.ts";
 import { jobsStepOf, stepOf } from "./first-versions.ts";
 import { digestOf, loadLog, runsIn } from "./recorded-log.ts";
 

@@ -1,5 +1,5 @@
 // How the logs of 0.1.0, 0.2.0 and 0.4.0 are executed. Their digests cover exactly what these functions return.
-import type { Loose, Replica } from "../jobs/support.ts";
+import type { Loose, Replica } from "../services/jobs/support.ts";
 import { drained } from "../state/replica.ts";
 
 /** For a replicated machine. */

@@ -9,7 +9,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { filesIn, saveArchive, unpack } from "./archive.ts";
 import { checkKinds, kindMachinesOf, writeKinds } from "./fixture-kinds.ts";
 

@@ -9,5 +9,5 @@ export function inLayoutOf(folder: string, text: string): string {
 }
 
 export function hasTodaysLayout(folder: string): boolean {
-  return existsSync(join(folder, "src/gateway/assembly.ts"));
+  return existsSync(join(folder, "src/kernel"));
 }

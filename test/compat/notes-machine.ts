@@ -1,7 +1,7 @@
 // A machine for `--machine`, which the first release does not have.
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../src/machine/define.ts";
-import { MachineError } from "../../src/protocol/errors.ts";
+import { command, defineMachine, query } from "../../src/kernel/machine/define.ts";
+import { MachineError } from "../../src/kernel/protocol/errors.ts";
 
 export default defineMachine({
   name: "notes",

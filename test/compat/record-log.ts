@@ -3,7 +3,7 @@
 //   node test/compat/record-log.ts
 //
 // The log stands for nodes that users already run. If it no longer replays, fix the code, not the log.
-import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { encodeValue } from "../../src/kernel/protocol/codec/values.ts";
 import { buildOf } from "../state/build.ts";
 import { Replica } from "../state/replica.ts";
 import { generate } from "../state/runs.ts";

@@ -1,6 +1,6 @@
 // The users' handlers of the recorded logs. A log holds only their seeds, so they must never change: an edit here is an
 // edit of a deployed machine. A test that needs other operations has a generator of its own.
-import { Random } from "../../src/simulator/world/random.ts";
+import { Random } from "../../src/testing/simulator/world/random.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: the handlers work on values of every kind
 type Any = any;

@@ -1,11 +1,11 @@
 // What record-log.ts, the replay of its logs and the live comparison share.
 import { createHash } from "node:crypto";
 import { join } from "node:path";
-import { decodeReply } from "../../src/protocol/calls.ts";
-import { decodeValue, encodeValue } from "../../src/protocol/codec/values.ts";
+import { decodeReply } from "../../src/kernel/protocol/calls.ts";
+import { decodeValue, encodeValue } from "../../src/kernel/protocol/codec/values.ts";
 import { sample } from "../harness/seeds.ts";
-import type { Loose } from "../jobs/support.ts";
 import { root } from "../runtimes.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { loadArchive } from "./archive.ts";
 
 export const logFileOf = (name: string) => join(root, `test/compat/log-${name}.br`);

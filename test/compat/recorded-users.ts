@@ -4,10 +4,10 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { Random } from "../../src/simulator/world/random.ts";
+import { decodeReply, encodeCall } from "../../src/kernel/protocol/calls.ts";
+import { Random } from "../../src/testing/simulator/world/random.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { drained, SYSTEM } from "../state/replica.ts";
 import { inLayoutOf } from "./layout.ts";
 import { book, described, type operate, trade } from "./recorded-handlers.ts";
@@ -157,7 +157,7 @@ export class UserReplica {
 
 /** What `UserReplica` needs, from the source of a release. */
 export async function apiOf(folder: string): Promise<Loose> {
-  const files = ["mod.ts", "src/machine/replicated.ts", "src/gateway/assembly.ts"];
+  const files = ["mod.ts", "src/kernel/machine/replicated.ts", "src/services/gateway/assembly.ts"];
   const stdin = {
     contents: files.map((file) => `export * from "./${inLayoutOf(folder, file)}";`).join("\n"),
     resolveDir: folder,

@@ -3,8 +3,8 @@
 //
 //   node test/compat/released-machines.full.ts [RUNS [FIRST_SEED]]
 import { test } from "uvu";
-import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
-import { operate } from "../machine/generated-handlers.ts";
+import { ROLLBACK_FLOOR } from "../../src/kernel/protocol/release.ts";
+import { operate } from "../kernel/machine/generated-handlers.ts";
 import { root } from "../runtimes.ts";
 import { buildOf } from "../state/build.ts";
 import { describe, Replica, same } from "../state/replica.ts";

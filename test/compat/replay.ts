@@ -1,10 +1,10 @@
 // Released machine versions run beside today's nodes, so both must compute the same bytes, faults included.
 import * as assert from "uvu/assert";
 import * as api from "../../mod.ts";
-import { withSystem } from "../../src/gateway/assembly.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
-import { replicated } from "../../src/machine/replicated.ts";
-import { NEWEST_FEATURE_LEVEL } from "../../src/protocol/machine-versions.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
+import { replicated } from "../../src/kernel/machine/replicated.ts";
+import { NEWEST_FEATURE_LEVEL } from "../../src/kernel/protocol/machine-versions.ts";
+import { withSystem } from "../../src/services/gateway/assembly.ts";
 import { describe, Replica } from "../state/replica.ts";
 import { comparable, digestOf, runsIn } from "./recorded-log.ts";
 

@@ -1,5 +1,5 @@
 import { test } from "uvu";
-import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
+import { ROLLBACK_FLOOR } from "../../src/kernel/protocol/release.ts";
 import { testUpgrade } from "./rolling-upgrade.ts";
 
 // An old primary leads new backups.

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { verifyFile } from "../../src/cli/backup/file.ts";
-import { BLOCK_HEAD_BYTES, ID_OFFSET } from "../../src/storage/blocks.ts";
+import { BLOCK_HEAD_BYTES, ID_OFFSET } from "../../src/kernel/storage/blocks.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { bundleFolder } from "../harness/program.ts";

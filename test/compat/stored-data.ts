@@ -17,9 +17,9 @@ import {
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks, locks } from "../../src/entry/locks.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
-import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
-import { fileStorage } from "../../src/storage/file.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
+import { ROLLBACK_FLOOR } from "../../src/kernel/protocol/release.ts";
+import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { within } from "../harness/within.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";

@@ -1,7 +1,7 @@
 // Stored data holds the addresses and the date of the run that wrote it. These stand in for both.
 import type { Transport } from "../../mod.ts";
 import { memory } from "../../transports/memory.ts";
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 
 /** Serves every address in memory, by its port. `onListen` gets the HTTP handler of each node that starts. */
 export function inMemory(onListen = (_fetch: Loose) => {}): Transport {

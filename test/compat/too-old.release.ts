@@ -7,14 +7,14 @@ import * as assert from "uvu/assert";
 import { connect, open } from "../../mod.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { LocalListener } from "../../src/host/local-socket.ts";
-import { decodeHelloReply, encodeHelloReply } from "../../src/protocol/codec/hello-codec.ts";
-import { placeOf, thisProcess } from "../../src/storage/file/owner.ts";
+import { LocalListener } from "../../src/hosting/host/local-socket.ts";
+import { decodeHelloReply, encodeHelloReply } from "../../src/kernel/protocol/codec/hello-codec.ts";
+import { placeOf, thisProcess } from "../../src/kernel/storage/file/owner.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 import { paceClock } from "../harness/paced-clock.ts";
 import { rejection } from "../harness/rejection.ts";
 import { test as virtualTest } from "../harness/virtual-time.ts";
-import { newDirectory } from "../host/support.ts";
+import { newDirectory } from "../hosting/host/support.ts";
 import recorded from "./too-old.json" with { type: "json" };
 
 const frameOf = (name: string) => Uint8Array.fromBase64(recorded[name]);

@@ -1,6 +1,6 @@
 // The upgrades and rollbacks that the release check leaves out.
 import { test } from "uvu";
-import { ROLLBACK_FLOOR } from "../../src/protocol/release.ts";
+import { ROLLBACK_FLOOR } from "../../src/kernel/protocol/release.ts";
 import { testRollback } from "./rollback.ts";
 import { testUpgrade } from "./rolling-upgrade.ts";
 

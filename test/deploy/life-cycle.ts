@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
-import { kv } from "../../src/kv/machine.ts";
+import { kv } from "../../src/services/kv/machine.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
 import { HANG_MS } from "../harness/within.ts";

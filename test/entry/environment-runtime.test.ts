@@ -1,7 +1,7 @@
 // Which runtimes may run a node.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { checkRuntimeForNode } from "../../src/setup/runtime.ts";
+import { checkRuntimeForNode } from "../../src/hosting/setup/runtime.ts";
 
 test("an old Bun is refused as a WebSocket node, with the version needed", () => {
   for (const bun of ["0.8.1", "1.3.14", "1.4.2", "1.4.3-canary.1"]) {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { systemEnvironment } from "../../src/time/environment.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
 import { HANG_MS } from "../harness/within.ts";
 import { thisRuntime } from "../runtimes.ts";
 
@@ -48,7 +48,7 @@ test("the clock does not go back, and ids are 16 hex digits that differ", () => 
 
 /** Runs `setUp` in a new process, imports the environment, runs `use`, and returns the lines that were printed. */
 function printedBy(setUp: string, use: string): string[] {
-  const url = new URL("../../src/time/environment.ts", import.meta.url);
+  const url = new URL("../../src/kernel/time/environment.ts", import.meta.url);
   const file = join(mkdtempSync(join(tmpdir(), "viewstamp-turn-")), "turn.mts");
   const load = `const { systemEnvironment: { afterIteration, setTimer } } = await import(${JSON.stringify(url.href)});`;
   writeFileSync(file, [setUp, load, use].join("\n"));

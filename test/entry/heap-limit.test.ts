@@ -1,7 +1,7 @@
 // The heap limit, from which the default quota follows, for what a runtime may report.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { heapLimitBytes } from "../../src/setup/heap-limit.ts";
+import { heapLimitBytes } from "../../src/hosting/setup/heap-limit.ts";
 
 const MIB = 1024 * 1024;
 

@@ -1,7 +1,7 @@
 // The limits on what a node holds for clients shrink with its heap.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/replica/setup/memory-defaults.ts";
+import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/kernel/replica/setup/memory-defaults.ts";
 
 const MIB = 2 ** 20;
 

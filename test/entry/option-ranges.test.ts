@@ -1,7 +1,7 @@
 // A range error states the range that applies, given the other options.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { CORE_NAMES, coreOptionsOf } from "../../src/replica/setup/core-options.ts";
+import { CORE_NAMES, coreOptionsOf } from "../../src/kernel/replica/setup/core-options.ts";
 
 function refusal(options: object): string {
   try {

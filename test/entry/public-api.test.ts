@@ -5,7 +5,7 @@ import { connect, startCluster, startReplica } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { simulate } from "../../src/entry/simulator.ts";
-import { fileStorage } from "../../src/storage/file.ts";
+import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { rejection } from "../harness/rejection.ts";
 

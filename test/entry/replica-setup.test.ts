@@ -1,12 +1,12 @@
 // The options of a replica: each impossible one is refused with a text that says what to do.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { kv } from "../../src/kv/machine.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
-import type { ReplicaOptions } from "../../src/replica/setup/options.ts";
-import { startReplica } from "../../src/setup/replica.ts";
-import { resolveSetup } from "../../src/setup/replica-setup.ts";
-import { memoryStorage } from "../../src/storage/memory.ts";
+import { startReplica } from "../../src/hosting/setup/replica.ts";
+import { resolveSetup } from "../../src/hosting/setup/replica-setup.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
+import type { ReplicaOptions } from "../../src/kernel/replica/setup/options.ts";
+import { memoryStorage } from "../../src/kernel/storage/memory.ts";
+import { kv } from "../../src/services/kv/machine.ts";
 import { memory } from "../../transports/memory.ts";
 
 const cluster = { a: "memory://a", b: "memory://b", c: "memory://c" };

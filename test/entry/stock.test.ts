@@ -8,7 +8,7 @@ import { command, connect, defineMachine, query, type Replica, startReplica } fr
 import { fileStorage } from "viewstamp/storage/file";
 import { webSocket } from "viewstamp/transports/websocket";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
-import { clusterOf, newDirectory } from "../host/support.ts";
+import { clusterOf, newDirectory } from "../hosting/host/support.ts";
 
 const stock = defineMachine({
   name: "stock",

@@ -12,8 +12,8 @@ import {
   startCluster,
   startReplica,
 } from "../../mod.ts";
-import { downloadState } from "../../src/client/admin/backup.ts";
-import { systemEnvironment } from "../../src/time/environment.ts";
+import { downloadState } from "../../src/kernel/client/admin/backup.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";

@@ -1,5 +1,5 @@
 // Seeded corruption of valid input.
-import { SeededRandom } from "../../src/util/random.ts";
+import { SeededRandom } from "../../src/kernel/util/random.ts";
 
 /** Boundaries of lengths, type tags and variable-length integers. */
 const EDGE_BYTES = [0, 1, 2, 0x3f, 0x40, 0x7f, 0x80, 0x81, 0xc0, 0xfe, 0xff];

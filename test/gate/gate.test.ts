@@ -138,8 +138,8 @@ gate("judges each suite of a shared process by itself", async () => {
 gate("takes a path in any spelling, and refuses a prefix that matches nothing", async () => {
   const run = (...args: string[]) =>
     runCommand([...thisRuntime().command, "test/run.ts", ...args], { limitMs: HANG_MS });
-  assert.match((await run("./test/paxos/acceptor")).output, /\n[1-9]\d* passed, 0 failed\n$/);
-  const { code, output } = await run("test/paxos/", "test/pxos/");
+  assert.match((await run("./test/kernel/paxos/acceptor")).output, /\n[1-9]\d* passed, 0 failed\n$/);
+  const { code, output } = await run("test/kernel/paxos/", "test/pxos/");
   assert.is(code, 1);
   assert.match(output, 'nothing at this level begins with "test/pxos/"');
 });
@@ -156,12 +156,12 @@ gate("names only folders and suites that exist", () => {
 
 gate("a suite's folder decides its levels and runtimes", () => {
   const runtimes = ["node", "bun"].map((name) => ({ name, command: [name] }));
-  const files = ["paxos/acceptor", "transports/websocket", "house/files"].map((name) => `test/${name}.test.ts`);
+  const files = ["kernel/paxos/acceptor", "transports/websocket", "house/files"].map((name) => `test/${name}.test.ts`);
   const runs = (level) =>
     testJobs(level, files, runtimes).map(({ suites }) => suites[0].replace(/ +test.(\w+).*/, " $1"));
-  assert.equal(runs("short"), ["node paxos"]);
-  assert.equal(runs("all"), ["node paxos", "node transports", "node house", "bun transports"]);
-  assert.equal(runs("full"), ["node paxos", "node transports", "node house", "bun paxos", "bun transports"]);
+  assert.equal(runs("short"), ["node kernel"]);
+  assert.equal(runs("all"), ["node kernel", "node transports", "node house", "bun transports"]);
+  assert.equal(runs("full"), ["node kernel", "node transports", "node house", "bun kernel", "bun transports"]);
 });
 
 gate.run();

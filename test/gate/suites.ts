@@ -9,18 +9,19 @@ export type Level = "short" | "all" | "release" | "full";
 const words = (text: string) => text.split(/\s+/);
 
 /** The folders of plain `npm test`, without their subfolders. */
-export const CENTRAL: readonly string[] = words(`client config locks/client locks/machine paxos protocol replica rsm
-  scenarios storage util`);
+export const CENTRAL: readonly string[] = words(`kernel kernel/client kernel/config kernel/paxos kernel/protocol
+  kernel/replica kernel/rsm kernel/storage kernel/util scenarios services/locks/client services/locks/machine`);
 
 /** A real node with its directory and its port, which plain `npm test` runs on each runtime. */
 const FIRST_USE = "test/entry/first-use.test.ts";
 
 /** Prefixes of the suites that depend on the runtime. `test:full` runs the others on Bun and Deno too. */
 export const PORTABLE: readonly string[] = words(`adapters/socket.io-early-events. cli/kv. compat/stored-data.
-  edge/stored-answers. entry/environment. entry/first-use. host/dead-process. host/exit-on-stop.
-  http/keys-calls-and-watches. jobs/client. jobs/slots. jobs/stray-branch. jobs/worker. locks/cluster. locks/drop-in.
-  machine/checks. machine/handler-rules. machine/kept-globals. protocol/codec/values. storage/file/
-  transports/websocket util/crc32.`);
+  entry/environment. entry/first-use. hosting/host/dead-process. hosting/host/exit-on-stop.
+  hosting/http/keys-calls-and-watches. kernel/machine/checks. kernel/machine/handler-rules. kernel/machine/kept-globals.
+  kernel/protocol/codec/values. kernel/storage/file/ kernel/util/crc32. services/edge/stored-answers.
+  services/jobs/client. services/jobs/slots. services/jobs/stray-branch. services/jobs/worker. services/locks/cluster.
+  services/locks/drop-in. transports/websocket`);
 
 /** These test the repository and not the product, so one runtime is enough. */
 const OWN_TOOLS = ["gate/", "house/", "package/", "state/"];

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { CoreOptions } from "../../src/protocol/options.ts";
+import type { CoreOptions } from "../../src/kernel/protocol/options.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import type { NodeOptions, Trap } from "./control.ts";
 import { NodeProcess, type Standing } from "./node-process.ts";

@@ -1,6 +1,6 @@
 // What the harness and its nodes say to each other: one JSON object a line, orders down (stdin), facts up (stdout).
-import type { CoreOptions } from "../../src/protocol/options.ts";
-import type { NodeId } from "../../src/protocol/view.ts";
+import type { CoreOptions } from "../../src/kernel/protocol/options.ts";
+import type { NodeId } from "../../src/kernel/protocol/view.ts";
 
 /** As seen from the node that is told. */
 export type Direction = "out" | "in" | "both";

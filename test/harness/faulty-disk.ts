@@ -1,7 +1,7 @@
 // A real disk that can be made to hang, to be full, or to fail its syncs, as a disk under a running process does.
 
-import type { Done } from "../../src/protocol/storage.ts";
-import type { Callback, Disk, DiskFile, FileInfo } from "../../src/storage/disk.ts";
+import type { Done } from "../../src/kernel/protocol/storage.ts";
+import type { Callback, Disk, DiskFile, FileInfo } from "../../src/kernel/storage/disk.ts";
 import type { DiskFault } from "./control.ts";
 
 export class FaultyDisk implements Disk {

@@ -1,8 +1,8 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
-import { encodeHello } from "../../src/protocol/codec/hello-codec.ts";
-import { encodePeerFrame } from "../../src/protocol/codec/wire-peer.ts";
-import type { Connection, ConnectionHandler, Transport } from "../../src/protocol/transport.ts";
+import { encodeHello } from "../../src/kernel/protocol/codec/hello-codec.ts";
+import { encodePeerFrame } from "../../src/kernel/protocol/codec/wire-peer.ts";
+import type { Connection, ConnectionHandler, Transport } from "../../src/kernel/protocol/transport.ts";
 import { FaultyTransport } from "./faulty-transport.ts";
 import type { Sighting } from "./traps.ts";
 

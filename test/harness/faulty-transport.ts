@@ -1,8 +1,8 @@
 // A transport whose links can be cut, one direction at a time, and whose messages spring traps. A cut is silent, like a
 // broken cable: frames wait and arrive late, in order, when it heals; ends of connections are not noticed meanwhile.
-import { decodeHello } from "../../src/protocol/codec/hello-codec.ts";
-import { decodeClientFrame, decodeServerFrame } from "../../src/protocol/codec/wire.ts";
-import { decodePeerFrame } from "../../src/protocol/codec/wire-peer.ts";
+import { decodeHello } from "../../src/kernel/protocol/codec/hello-codec.ts";
+import { decodeClientFrame, decodeServerFrame } from "../../src/kernel/protocol/codec/wire.ts";
+import { decodePeerFrame } from "../../src/kernel/protocol/codec/wire-peer.ts";
 import type {
   Closed,
   Connection,
@@ -10,8 +10,8 @@ import type {
   Listener,
   ListenOptions,
   Transport,
-} from "../../src/protocol/transport.ts";
-import type { NodeId } from "../../src/protocol/view.ts";
+} from "../../src/kernel/protocol/transport.ts";
+import type { NodeId } from "../../src/kernel/protocol/view.ts";
 import type { Direction } from "./control.ts";
 import type { Sighting } from "./traps.ts";
 

@@ -1,6 +1,6 @@
 // A lock client in a process of its own, as the tests hold it: it can be killed, and stood still.
 import { join } from "node:path";
-import type { CacheOptions } from "../../src/locks/client/options.ts";
+import type { CacheOptions } from "../../src/services/locks/client/options.ts";
 import { getRuntime, type RuntimeName, root } from "../runtimes.ts";
 import { Child } from "./child.ts";
 import type { Fact } from "./control.ts";

@@ -3,7 +3,7 @@
 import { writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { type AcquiredLock, type ClusterLocks, connectLocks } from "../../src/entry/locks.ts";
-import type { Transport } from "../../src/protocol/transport.ts";
+import type { Transport } from "../../src/kernel/protocol/transport.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { Fact } from "./control.ts";
 import type { LockerOrder, NumberedLockerOrder } from "./locker-process.ts";

@@ -1,6 +1,6 @@
 // A transport whose owner can die: from one moment on nothing leaves and nothing arrives, and the other side sees its
 // connections end, as when a client's process is killed.
-import type { Connection, ConnectionHandler, Listener, Transport } from "../../src/protocol/transport.ts";
+import type { Connection, ConnectionHandler, Listener, Transport } from "../../src/kernel/protocol/transport.ts";
 
 export class MortalTransport implements Transport {
   readonly #inner: Transport;

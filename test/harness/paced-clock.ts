@@ -1,9 +1,9 @@
 // A clock for nodes and clients that share this process and talk over real sockets. It follows real time, but moves by
 // at most one step in each turn of the event loop. A pause or a lack of CPU therefore reaches none of their deadlines,
 // including those that no option sets. Other processes, threads, `Date` and the global timers keep real time.
-import type { Timer } from "../../src/protocol/environment.ts";
-import { systemClock } from "../../src/time/clock.ts";
-import { systemEnvironment } from "../../src/time/environment.ts";
+import type { Timer } from "../../src/kernel/protocol/environment.ts";
+import { systemClock } from "../../src/kernel/time/clock.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
 
 const TURN_MS = 5;
 const { now: realNow, wallNow: realWallNow, setTimer: setRealTimer } = systemClock;

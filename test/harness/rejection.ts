@@ -1,5 +1,5 @@
 import * as assert from "uvu/assert";
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
 
 /** The error with which `promise` must reject. `expected` is the error's class, or the code of a `ViewstampError`. */
 export async function rejection(

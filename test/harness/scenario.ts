@@ -1,7 +1,7 @@
 // A scenario: a cluster of its own, a story, and a clean end whatever happens in between. A story asserts only what
-// holds at any speed. Its twin in test/simulation/scenarios has the exact views and the time limits.
+// holds at any speed. Its twin in test/testing/simulator/scenarios has the exact views and the time limits.
 import { test } from "uvu";
-import type { CacheOptions } from "../../src/locks/client/options.ts";
+import type { CacheOptions } from "../../src/services/locks/client/options.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "./patient.ts";
 import { Visitors } from "./visitors.ts";

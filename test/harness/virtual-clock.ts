@@ -1,5 +1,5 @@
-import type { Environment, Timer } from "../../src/protocol/environment.ts";
-import { SeededRandom } from "../../src/util/random.ts";
+import type { Environment, Timer } from "../../src/kernel/protocol/environment.ts";
+import { SeededRandom } from "../../src/kernel/util/random.ts";
 
 interface Scheduled {
   readonly at: number;

@@ -4,11 +4,11 @@
 // file.
 import { AsyncResource } from "node:async_hooks";
 import { test as uvuTest } from "uvu";
-import type { Timer } from "../../src/protocol/environment.ts";
-import { systemClock } from "../../src/time/clock.ts";
-import { systemEnvironment } from "../../src/time/environment.ts";
-import { afterIteration } from "../../src/time/iteration.ts";
-import { SeededRandom } from "../../src/util/random.ts";
+import type { Timer } from "../../src/kernel/protocol/environment.ts";
+import { systemClock } from "../../src/kernel/time/clock.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
+import { afterIteration } from "../../src/kernel/time/iteration.ts";
+import { SeededRandom } from "../../src/kernel/util/random.ts";
 import { within } from "./within.ts";
 
 const START_DATE = Date.UTC(2030, 5, 15, 12, 20);

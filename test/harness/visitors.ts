@@ -1,13 +1,14 @@
 // Clients of a cluster under test, all gone at the end. They live in the test's process; one that must die without a
 // word gets a transport that can.
-import { clusterStatus } from "../../src/client/admin/admin.ts";
-import type { ClientTuning } from "../../src/client/options.ts";
+
 import { connect, type MachinesClient } from "../../src/entry/client.ts";
 import { type ClusterLocks, type ConnectLocksOptions, connectLocks } from "../../src/entry/locks.ts";
-import { kv } from "../../src/kv/machine.ts";
-import type { CacheOptions } from "../../src/locks/client/options.ts";
-import type { NodeStatus } from "../../src/protocol/client-messages.ts";
-import { systemEnvironment } from "../../src/time/environment.ts";
+import { clusterStatus } from "../../src/kernel/client/admin/admin.ts";
+import type { ClientTuning } from "../../src/kernel/client/options.ts";
+import type { NodeStatus } from "../../src/kernel/protocol/client-messages.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
+import { kv } from "../../src/services/kv/machine.ts";
+import type { CacheOptions } from "../../src/services/locks/client/options.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { MortalTransport } from "./mortal-transport.ts";
 import { tally } from "./tally.ts";

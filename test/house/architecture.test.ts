@@ -20,31 +20,39 @@ imports("are kept", () => {
 });
 
 imports("goes one way through the core", () => {
-  assert.not(breaks("src/rsm/log.ts", "../paxos/ballot.ts"));
-  assert.ok(breaks("src/paxos/acceptor.ts", "../rsm/log.ts"));
-  assert.ok(breaks("src/protocol/view.ts", "../paxos/ballot.ts"));
-  assert.ok(breaks("src/rsm/log.ts", "../replica/replica.ts"));
-  assert.ok(breaks("src/config/views.ts", "../machine/define.ts"));
+  assert.not(breaks("src/kernel/rsm/log.ts", "../paxos/ballot.ts"));
+  assert.ok(breaks("src/kernel/paxos/acceptor.ts", "../rsm/log.ts"));
+  assert.ok(breaks("src/kernel/protocol/view.ts", "../paxos/ballot.ts"));
+  assert.ok(breaks("src/kernel/rsm/log.ts", "../replica/replica.ts"));
+  assert.ok(breaks("src/kernel/config/views.ts", "../machine/define.ts"));
 });
 
 imports("keeps the edges apart", () => {
-  assert.not(breaks("src/locks/client/client.ts", "../client/session.ts"));
-  assert.ok(breaks("src/client/session/session.ts", "../../replica/replica.ts"));
-  assert.ok(breaks("src/replica/replica.ts", "../simulator/world.ts"));
-  assert.ok(breaks("src/client/session/session.ts", "../../../transports/memory.ts"));
-  assert.ok(breaks("transports/memory.ts", "../src/replica/replica.ts"));
+  assert.not(breaks("src/services/locks/client/client.ts", "../../../kernel/client/session.ts"));
+  assert.ok(breaks("src/kernel/client/session/session.ts", "../../replica/replica.ts"));
+  assert.ok(breaks("src/kernel/replica/replica.ts", "../../testing/simulator/world.ts"));
+  assert.ok(breaks("src/kernel/client/session/session.ts", "../../../../transports/memory.ts"));
+  assert.ok(breaks("transports/memory.ts", "../src/kernel/replica/replica.ts"));
   assert.not(breaks("src/entry/cluster.ts", "../../transports/memory.ts"));
-  assert.not(breaks("src/simulator/world/world.ts", "../replica/replica.ts"));
-  assert.ok(breaks("src/simulator/world/world.ts", "../../transports/websocket.ts"));
-  assert.ok(breaks("src/locks/client/client.ts", "../../../mod.ts"));
-  assert.ok(breaks("src/locks/client/client.ts", "../../../test/runtimes.ts"));
-  assert.ok(breaks("src/cellar/wine.ts", "../protocol/view.ts"));
+  assert.not(breaks("src/testing/simulator/world/world.ts", "../../../kernel/replica/replica.ts"));
+  assert.ok(breaks("src/testing/simulator/world/world.ts", "../../../../transports/websocket.ts"));
+  assert.ok(breaks("src/services/locks/client/client.ts", "../../../../mod.ts"));
+  assert.ok(breaks("src/services/locks/client/client.ts", "../../../../test/runtimes.ts"));
+  assert.ok(breaks("src/cellar/wine.ts", "../kernel/protocol/view.ts"));
+});
+
+imports("lets a folder of src import only from the rows below it", () => {
+  assert.not(breaks("src/cli/main.ts", "../entry/open.ts"));
+  assert.ok(breaks("src/hosting/setup/replica.ts", "../../testing/clock.ts"));
+  assert.ok(breaks("src/entry/open.ts", "../adapters/keyv.ts"));
+  assert.ok(breaks("src/testing/simulator/simulate.ts", "../../cli/offline/salvage.ts"));
+  assert.ok(breaks("src/services/app/app.ts", "../../../transports/memory.ts"));
 });
 
 imports("lets only dependencies in, and sockets only into their transport", () => {
-  assert.not(breaks("src/machine/define.ts", "valibot"));
-  assert.ok(breaks("src/machine/define.ts", "typescript"));
-  assert.ok(breaks("src/client/session/session.ts", "ws"));
+  assert.not(breaks("src/kernel/machine/define.ts", "valibot"));
+  assert.ok(breaks("src/kernel/machine/define.ts", "typescript"));
+  assert.ok(breaks("src/kernel/client/session/session.ts", "ws"));
   assert.not(breaks("transports/websocket/listen.ts", "ws"));
 });
 
@@ -56,9 +64,12 @@ imports("sees re-exports, dynamic imports and types, and wants the extension", (
     'type Log = import("../rsm/log.ts").Log;',
     'import { ballot } from "./ballot";',
   ]) {
-    assert.is(brokenImports(source("src/paxos/acceptor.ts", text), dependencies).length, 1, text);
+    assert.is(brokenImports(source("src/kernel/paxos/acceptor.ts", text), dependencies).length, 1, text);
   }
-  assert.equal(brokenImports(source("src/paxos/a.ts", '// import "../rsm/log.ts"\nconst s = `import "ws"`;'), []), []);
+  assert.equal(
+    brokenImports(source("src/kernel/paxos/a.ts", '// import "../rsm/log.ts"\nconst s = `import "ws"`;'), []),
+    [],
+  );
 });
 
 imports.run();
@@ -67,15 +78,15 @@ const life = suite("dead files");
 const exported: string[] = Object.values(JSON.parse(readFile("deno.json")).exports);
 
 /** What `npm run dashboard` bundles. */
-const page = "src/http/dashboard/page/main.ts";
+const page = "src/hosting/http/dashboard/page/main.ts";
 
 function entries(sources: readonly Source[]): string[] {
   const programs = sources.map(({ path }) => path).filter((path) => /^src\/entry\/[^/]+$/.test(path));
   return [
     ...exported.map((path) => path.replace("./", "")),
     ...programs,
-    "transports/websocket-deno.ts",
-    "src/host/viewstamp-thread.ts",
+    "transports/websocket/deno.ts",
+    "src/hosting/host/viewstamp-thread.ts",
     "src/cli/launch.ts",
     "src/cli/standalone/client.ts",
     "src/cli/standalone/serve.ts",
@@ -102,7 +113,7 @@ life.run();
 const purity = suite("the core does no I/O");
 
 function impure(text: string): boolean {
-  return impurities(source("src/rsm/primary.ts", text)).length > 0;
+  return impurities(source("src/kernel/rsm/primary.ts", text)).length > 0;
 }
 
 purity("no clock, timer, randomness, waiting or output in it", () => {
@@ -111,7 +122,7 @@ purity("no clock, timer, randomness, waiting or output in it", () => {
 
 purity("a folder that the check does not know is an error", () => {
   assert.is(impurities(source("src/cellar/wine.ts", "const a = 1;")).length, 1);
-  for (const path of ["src/util/a.ts", "src/kv/a.ts", "src/locks/machine/a.ts"])
+  for (const path of ["src/kernel/util/a.ts", "src/services/kv/a.ts", "src/services/locks/machine/a.ts"])
     assert.match(impurities(source(path, "Date.now();")).join(), "Date in the core");
 });
 
@@ -138,8 +149,8 @@ purity("each of them is reported", () => {
 
 purity("a date is a value to the codec, and a clock everywhere else", () => {
   const value = "if (x instanceof Date && p === Date.prototype) read((at: number): Date => new Date(at));";
-  assert.equal(impurities(source("src/protocol/codec/values.ts", value)), []);
-  assert.is(impurities(source("src/rsm/log.ts", value)).length, 4);
+  assert.equal(impurities(source("src/kernel/protocol/codec/values.ts", value)), []);
+  assert.is(impurities(source("src/kernel/rsm/log.ts", value)).length, 4);
   for (const text of [
     "Date.now();",
     "new Date();",
@@ -152,8 +163,8 @@ purity("a date is a value to the codec, and a clock everywhere else", () => {
     'Date["now"]();',
     "type Clock = typeof Date;",
   ]) {
-    assert.is(impurities(source("src/protocol/codec/values.ts", text)).length, 1, text);
-    assert.is(impurities(source("src/rsm/log.ts", text)).length, 1, text);
+    assert.is(impurities(source("src/kernel/protocol/codec/values.ts", text)).length, 1, text);
+    assert.is(impurities(source("src/kernel/rsm/log.ts", text)).length, 1, text);
   }
 });
 
@@ -168,10 +179,10 @@ purity("words in comments, strings, keys and members are not", () => {
     assert.not(impure(text), text);
   }
   const contract = "interface Storage { sync(): Promise<void> }";
-  assert.is(impurities(source("src/protocol/storage.ts", contract)).length, 0);
-  assert.is(impurities(source("src/rsm/log.ts", contract)).length, 1);
-  assert.is(impurities(source("src/protocol/storage.ts", "const p = Promise.resolve();")).length, 1);
-  assert.equal(impurities(source("src/replica/replica.ts", "Date.now();")), []);
+  assert.is(impurities(source("src/kernel/protocol/storage.ts", contract)).length, 0);
+  assert.is(impurities(source("src/kernel/rsm/log.ts", contract)).length, 1);
+  assert.is(impurities(source("src/kernel/protocol/storage.ts", "const p = Promise.resolve();")).length, 1);
+  assert.equal(impurities(source("src/kernel/replica/replica.ts", "Date.now();")), []);
 });
 
 purity.run();
@@ -190,10 +201,13 @@ runtimes("are reported elsewhere", () => {
     'import { open } from "node:fs";',
     "globalThis; Buffer.from([]);",
   ]) {
-    assert.is(runtimeNamesIn(source("src/client/session/session.ts", text)).length, 1, text);
-    assert.is(runtimeNamesIn(source("src/storage/file.ts", text)).length, 0, text);
+    assert.is(runtimeNamesIn(source("src/kernel/client/session/session.ts", text)).length, 1, text);
+    assert.is(runtimeNamesIn(source("src/kernel/storage/file.ts", text)).length, 0, text);
   }
-  assert.equal(runtimeNamesIn(source("src/client/session/session.ts", "queue.process(); process(1); // Deno")), []);
+  assert.equal(
+    runtimeNamesIn(source("src/kernel/client/session/session.ts", "queue.process(); process(1); // Deno")),
+    [],
+  );
 });
 
 runtimes.run();

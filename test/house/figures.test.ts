@@ -3,35 +3,35 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { RETAINED_MS } from "../../src/jobs/machine/limits.ts";
-import { DROPPABLE_SHARE, SHORTAGE, WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
-import { semaphoreName } from "../../src/locks/machine/names.ts";
-import { LOCK_RESERVES } from "../../src/locks/machine/reserves.ts";
-import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
-import { CORE_OPTIONS, CORE_DEFAULTS as core, DEFAULT_HOLD_MS } from "../../src/protocol/options.ts";
-import { DRIVER_LIMITS as driver } from "../../src/replica/contract.ts";
-import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/replica/setup/memory-defaults.ts";
+import { HEAP_SHARES } from "../../src/kernel/protocol/heap-shares.ts";
+import { CORE_OPTIONS, CORE_DEFAULTS as core, DEFAULT_HOLD_MS } from "../../src/kernel/protocol/options.ts";
+import { DRIVER_LIMITS as driver } from "../../src/kernel/replica/contract.ts";
+import { coreMemoryDefaults, driverMemoryDefaults } from "../../src/kernel/replica/setup/memory-defaults.ts";
+import { RETAINED_MS } from "../../src/services/jobs/machine/limits.ts";
+import { DROPPABLE_SHARE, SHORTAGE, WORK_RESERVE } from "../../src/services/jobs/machine/quota/shares.ts";
+import { semaphoreName } from "../../src/services/locks/machine/names.ts";
+import { LOCK_RESERVES } from "../../src/services/locks/machine/reserves.ts";
 import { constantsOf, disagreements, figuresIn, plainText, read, says } from "./figures.ts";
 
 const src = (path: string) => constantsOf(`src/${path}.ts`);
-const client = src("client/options");
-const connections = src("replica/net/connection-limits");
-const flights = src("locks/machine/flights");
-const jobs = src("jobs/machine/limits");
-const kv = src("kv/values");
-const kvHistory = src("kv/history");
-const kvMachine = src("kv/machine");
-const kvSchemas = src("kv/schemas");
-const kvPins = src("kv/pinned-scans");
-const leases = src("http/api/leases");
-const locks = src("locks/machine/messages");
-const lockCache = src("locks/client/options");
-const memory = src("replica/setup/memory-defaults");
-const mirror = src("kv/client/mirror");
-const requestMemory = src("http/api/request-memory");
-const values = src("protocol/codec/values");
-const webSocket = constantsOf("transports/websocket-options.ts");
-const maxOnceClaims = src("locks/machine/once")("MAX_CLAIMS");
+const client = src("kernel/client/options");
+const connections = src("kernel/replica/net/connection-limits");
+const flights = src("services/locks/machine/flights");
+const jobs = src("services/jobs/machine/limits");
+const kv = src("services/kv/values");
+const kvHistory = src("services/kv/history");
+const kvMachine = src("services/kv/machine");
+const kvSchemas = src("services/kv/schemas");
+const kvPins = src("services/kv/pinned-scans");
+const leases = src("hosting/http/api/leases");
+const locks = src("services/locks/machine/messages");
+const lockCache = src("services/locks/client/options");
+const memory = src("kernel/replica/setup/memory-defaults");
+const mirror = src("services/kv/client/mirror");
+const requestMemory = src("hosting/http/api/request-memory");
+const values = src("kernel/protocol/codec/values");
+const webSocket = constantsOf("transports/websocket/options.ts");
+const maxOnceClaims = src("services/locks/machine/once")("MAX_CLAIMS");
 const clientDefault = (option: string) => client(`${option}: .*fallback`);
 
 /** On a heap of this size, every default that depends on it is between its floor and its ceiling. */
@@ -47,65 +47,65 @@ const CLAIMS = {
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters`,
   ],
   "guides/channels": [
-    says`keeps each message for ${src("channels/messages")("MESSAGE_TTL_MS")}`,
-    says`A name has at most ${src("channels/messages")("MAX_NAME_LENGTH")} characters`,
-    says`${src("channels/outbox")("MAX_WAITING_BYTES")} of messages already wait`,
+    says`keeps each message for ${src("services/channels/messages")("MESSAGE_TTL_MS")}`,
+    says`A name has at most ${src("services/channels/messages")("MAX_NAME_LENGTH")} characters`,
+    says`${src("services/channels/outbox")("MAX_WAITING_BYTES")} of messages already wait`,
     says`at most ${kv("MAX_VALUE_BYTES") / 2} characters of JSON, or ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
   "guides/shutdown": [
-    says`a *grace period* of ${src("client/last-writes")("DEFAULT_GRACE_MS")} to end`,
-    says`callbacks still get ${src("client/last-writes")("MIN_DRAIN_MS")}.`,
+    says`a *grace period* of ${src("kernel/client/last-writes")("DEFAULT_GRACE_MS")} to end`,
+    says`callbacks still get ${src("kernel/client/last-writes")("MIN_DRAIN_MS")}.`,
   ],
-  "internals/lock-protocol": [says`It waits ${src("host/leaving")("SKEW_MS")} for`],
+  "internals/lock-protocol": [says`It waits ${src("hosting/host/leaving")("SKEW_MS")} for`],
   "internals/divergence": [
-    says`at most ${src("replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`,
-    says`is due ${src("rsm/snapshots/pause-saves")("PAUSE_MS")} after`,
-    says`takes at most ${src("rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
-    says`must leave ${src("storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
+    says`at most ${src("kernel/replica/checks/state-flaws")("MAX_EXAMINED_VALUES")} values`,
+    says`is due ${src("kernel/rsm/snapshots/pause-saves")("PAUSE_MS")} after`,
+    says`takes at most ${src("kernel/rsm/snapshots/pause-saves")("MAX_STATE_BYTES")}.`,
+    says`must leave ${src("kernel/storage/file/spare-files")("SPARE_RESERVE_BYTES")} of`,
   ],
   "internals/messages": [
-    says`list up to ${src("gateway/calls")("MAX_ACKS")} of their keys`,
+    says`list up to ${src("services/gateway/calls")("MAX_ACKS")} of their keys`,
     says`at most ${kvPins("MAX_PINS")} pins, with up to ${kvPins("MAX_PINNED_BYTES")} of old values in total. A pin expires after ${kvPins("PIN_IDLE_MS")} without`,
   ],
-  "internals/view-change": [says`never exceeds ${src("client/connection/dial-timer")("OUTAGE_MAX_MS")}.`],
+  "internals/view-change": [says`never exceeds ${src("kernel/client/connection/dial-timer")("OUTAGE_MAX_MS")}.`],
   "internals/shared-directory": [
-    says`stays out for ${src("host/sharing")("FIRST_PAUSE_MS")}, doubling up to ${src("host/sharing")("MAX_PAUSE_MS")}.`,
-    says`A greeting may take ${src("host/local-socket")("GREETING_MS")} and`,
-    says`beyond ${src("host/local-socket")("MAX_GREETINGS")} pending`,
+    says`stays out for ${src("hosting/host/sharing")("FIRST_PAUSE_MS")}, doubling up to ${src("hosting/host/sharing")("MAX_PAUSE_MS")}.`,
+    says`A greeting may take ${src("hosting/host/local-socket")("GREETING_MS")} and`,
+    says`beyond ${src("hosting/host/local-socket")("MAX_GREETINGS")} pending`,
   ],
   "reference/options": [
-    says`| dataWaitMs | ${src("host/settings")("DATA_WAIT_MS")} |`,
-    says`| graceMs | ${src("client/last-writes")("DEFAULT_GRACE_MS")} |`,
-    says`| id | required | Up to ${src("protocol/option-checks")("MAX_ID_LENGTH")} letters`,
+    says`| dataWaitMs | ${src("hosting/host/settings")("DATA_WAIT_MS")} |`,
+    says`| graceMs | ${src("kernel/client/last-writes")("DEFAULT_GRACE_MS")} |`,
+    says`| id | required | Up to ${src("kernel/protocol/option-checks")("MAX_ID_LENGTH")} letters`,
     says`| heartbeatMs | ${core.heartbeatMs} |`,
     says`| suspectMs | ${core.suspectMs} |`,
     says`| minSuspectMs | ${core.minSuspectMs}, …|…At least ${CORE_OPTIONS.minSuspectMs.range[0]}.`,
     says`| upgradeAfterMs | ${DEFAULT_HOLD_MS} for built-in versions`,
-    says`| slowNodeMs | ${core.slowNodeMs} | A node that stays ${src("config/pace")("SLOW_FACTOR")} times slower`,
+    says`| slowNodeMs | ${core.slowNodeMs} | A node that stays ${src("kernel/config/pace")("SLOW_FACTOR")} times slower`,
     says`| minCopies | ${core.minCopies}, or`,
     says`| driftPercent | ${core.driftPercent} |`,
     says`| minSessionTtlMs, maxSessionTtlMs | ${core.minSessionTtlMs}, ${core.maxSessionTtlMs} |`,
     says`| snapshotEveryBytes | ${core.snapshotEveryBytes} |`,
     says`| snapshotEveryEntries | one per ${HEAP_BYTES / small.snapshotEveryEntries} of`,
     says`| maxInvokeBytes, maxInFlightBytes | ${core.maxInvokeBytes}, ${core.maxInFlightBytes} |`,
-    says`| onTrouble | …after ${src("client/connection/outage-watch")("WARN_AFTER_MS")} | …after ${src("client/connection/outage-watch")("REPORT_AFTER_MS")} without`,
+    says`| onTrouble | …after ${src("kernel/client/connection/outage-watch")("WARN_AFTER_MS")} | …after ${src("kernel/client/connection/outage-watch")("REPORT_AFTER_MS")} without`,
     says`| sessionTtlMs | ${clientDefault("sessionTtlMs")} |`,
     says`| timeoutMs | ${clientDefault("timeoutMs")} |`,
     says`| maxOutstanding | ${clientDefault("maxOutstanding")} | …at most ${core.maxSessionReplies / 2 - 1}. `,
     says`| silenceMs | ${clientDefault("silenceMs")} |`,
     says`| closeMs | ${clientDefault("closeMs")} |`,
     says`| owner | "" | …up to ${locks("MAX_OWNER_LENGTH")} characters`,
-    says`fails or takes ${src("client/connection/authentication")("FETCH_TIMEOUT_MS")};`,
+    says`fails or takes ${src("kernel/client/connection/authentication")("FETCH_TIMEOUT_MS")};`,
     says`| dialTimeoutMs | ${webSocket("dialTimeoutMs")} |`,
-    says`DNS has ${constantsOf("transports/websocket-connection.ts")("DNS_TIMEOUT_MS")} of its own`,
+    says`DNS has ${constantsOf("transports/websocket/connection.ts")("DNS_TIMEOUT_MS")} of its own`,
     says`| closeTimeoutMs | ${webSocket("closeTimeoutMs")} |`,
     says`| probeMs | ${webSocket("probeMs")} |`,
     says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
   ],
   "internals/memory": [
     says`only free quota, or ${DROPPABLE_SHARE} of the quota`,
-    says`or ${src("setup/heap-limit")("ASSUMED_BYTES")} on Bun`,
-    says`of the quota, at most ${src("http/api/answer-budget")("MAX_BUDGET_BYTES")}.`,
+    says`or ${src("hosting/setup/heap-limit")("ASSUMED_BYTES")} on Bun`,
+    says`of the quota, at most ${src("hosting/http/api/answer-budget")("MAX_BUDGET_BYTES")}.`,
     says`(maxClients) | ${memory("CONNECTION_BYTES")} each…| ${shareOf("maxClients", "CONNECTION_BYTES")} |`,
     says`transport | ${memory("HANDSHAKE_BYTES")} each | ${shareOf("maxPendingHandshakes", "HANDSHAKE_BYTES")} |`,
     says`(maxSessions) | ${memory("SESSION_BYTES")} each | ${shareOf("maxSessions", "SESSION_BYTES")} |`,
@@ -118,26 +118,26 @@ const CLAIMS = {
     says`Q is ${shareOf("maxStateBytes")} of the heap limit`,
     says`At most ${driver.maxBacklog} commands`,
     says`twice the limit | ${shareOf("maxRetainedReplyBytes")} |`,
-    says`for every ${src("replica/net/intake")("SNAPSHOT_BYTES_PER_BYTE")} that`,
+    says`for every ${src("kernel/replica/net/intake")("SNAPSHOT_BYTES_PER_BYTE")} that`,
     says`passes without free quota every ${SHORTAGE.firstRecordWaitMs},`,
     says`reserves ${connections("RESERVED_FILES")} file descriptors plus ${connections("FILES_PER_NODE")} per`,
     says`may send ${connections("MAX_HANDSHAKE_BYTES")} before …must end within ${driver.helloMs}, …keeps at most ${driver.maxPendingHandshakes} connections`,
   ],
   "reference/limits": [
-    says`besides its tables | ${src("machine/table-state")("MAX_FIELD_BYTES")} together`,
+    says`besides its tables | ${src("kernel/machine/table-state")("MAX_FIELD_BYTES")} together`,
     says`its reserve is used up, which is ${WORK_RESERVE.share} above`,
     says`their reserve is used up, which is ${LOCK_RESERVES.requests.share} above`,
     says`two more with an undo | ${jobs("MAX_RECORDS")} |`,
     says`and stream together | ${jobs("MAX_JOB_BYTES")} |`,
     says`that a machine adds | ${jobs("MAX_DATA_BYTES")} |`,
-    says`stream step began | ${jobs("MAX_STREAM_VALUE_BYTES")}; ${jobs("MAX_UNSETTLED_BATCHES")}. Workers send half as often after each ${src("jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
+    says`stream step began | ${jobs("MAX_STREAM_VALUE_BYTES")}; ${jobs("MAX_UNSETTLED_BATCHES")}. Workers send half as often after each ${src("services/jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
     says`the reply to a job.call | ${jobs("MAX_CALL_REPLY_BYTES")}, or half`,
-    says`a straggler does so for at most ${src("jobs/client/timeouts")("stragglerMs")}.`,
+    says`a straggler does so for at most ${src("services/jobs/client/timeouts")("stragglerMs")}.`,
     says`a straggler does so for at most ${jobs("KEPT_KEY_MS")}.`,
     says`| generations of children | ${jobs("MAX_GENERATIONS")} |`,
     says`| maxSessions | ${core.maxSessions} |`,
     says`| maxSubscriptions | ${core.maxSubscriptions} |`,
-    says`| maxClients | ${driver.maxClients}, …|…have ${src("replica/net/clients")("OPERATOR_CONNECTIONS")} extra`,
+    says`| maxClients | ${driver.maxClients}, …|…have ${src("kernel/replica/net/clients")("OPERATOR_CONNECTIONS")} extra`,
     says`| maxBodyBytes | ${core.maxBodyBytes} |`,
     says`| maxPendingEntries, maxPendingBytes | ${core.maxPendingEntries}, ${core.maxPendingBytes} |`,
     says`| maxSessionReplies | ${core.maxSessionReplies} |`,
@@ -145,14 +145,14 @@ const CLAIMS = {
     says`| a lock name or runOnce key | ${locks("MAX_NAME_LENGTH")} UTF-16 units; ${locks("MAX_NAME_LENGTH") - semaphoreName("").length} for`,
     says`| locks that one client holds or waits for | ${locks("MAX_REQUESTS_PER_SESSION")} |`,
     says`| names in one acquireAll; … | ${locks("MAX_GROUP")} |`,
-    says`steals waiting for one lock | ${src("locks/machine/requests")("MAX_QUEUED_STEALS")} |`,
+    says`steals waiting for one lock | ${src("services/locks/machine/requests")("MAX_QUEUED_STEALS")} |`,
     says`| permits of a semaphore | ${locks("MAX_PERMITS")} |`,
     says`| lockDelayMs | ${locks("MAX_LOCK_DELAY_MS")} |`,
     says`| ttlMs of runOnce and singleFlight | ${locks("MAX_ONCE_TTL_MS")} |`,
     says`| nesting of a call, reply or notice | ${values("MAX_DEPTH")} levels`,
     says`| unread data for one connection | ${driver.maxQueuedBytes} |`,
-    says`| backups in progress | ${src("rsm/snapshots/exports")("MAX_EXPORTS")} |`,
-    says`| HTTP calls in flight… | ${src("http/api/upstream")("MAX_OUTSTANDING")} |`,
+    says`| backups in progress | ${src("kernel/rsm/snapshots/exports")("MAX_EXPORTS")} |`,
+    says`| HTTP calls in flight… | ${src("hosting/http/api/upstream")("MAX_OUTSTANDING")} |`,
     says`a message | ${jobs("MAX_VALUE_BYTES") - 1024} each, nested at most ${jobs("MAX_VALUE_DEPTH")} levels`,
     says`an id or key | ${jobs("MAX_NAME_LENGTH")}; ${jobs("MAX_ID_LENGTH")} UTF-16`,
     says`| a job's tags | ${jobs("MAX_TAGS")}, of ${jobs("MAX_TAG_LENGTH")} UTF-16`,
@@ -169,17 +169,17 @@ const CLAIMS = {
     says`| locks.flights |…| ${flights("MAX_FLIGHTS")} |`,
     says`| viewstampJobs.queues |…| ${jobs("MAX_QUEUES")} |`,
     says`| viewstampJobs.schedules |…| ${jobs("MAX_SCHEDULES")} |`,
-    says`The first ${src("http/queue-metrics")("MAX_LABELLED_QUEUES")} queues`,
+    says`The first ${src("hosting/http/queue-metrics")("MAX_LABELLED_QUEUES")} queues`,
   ],
   "reference/http-api": [
     says`and up to ${jobs("MAX_BATCH")} jobs`,
     says`changes up to ${jobs("MAX_BATCH")} jobs`,
     says`| ttlMs | ${leases("DEFAULT_TTL_MS")} |…(${core.minSessionTtlMs}) to maxSessionTtlMs (${core.maxSessionTtlMs})`,
     says`in the queue, up to ${leases("MAX_WAIT_MS")}.…for up to ${leases("CACHE_ANSWER_MS")},`,
-    says`the same answer again for ${src("http/api/caller")("KEY_TTL_MS")},`,
-    says`A key has 1 to ${src("http/api/answer-budget")("MAX_KEY_LENGTH")} characters`,
-    says`the headers together exceed ${constantsOf("transports/websocket-listener.ts")("MAX_HEADER_BYTES")}.`,
-    says`did not answer within ${src("http/api/upstream")("TIMEOUT_MS")}.`,
+    says`the same answer again for ${src("hosting/http/api/caller")("KEY_TTL_MS")},`,
+    says`A key has 1 to ${src("hosting/http/api/answer-budget")("MAX_KEY_LENGTH")} characters`,
+    says`the headers together exceed ${constantsOf("transports/websocket/listener.ts")("MAX_HEADER_BYTES")}.`,
+    says`did not answer within ${src("hosting/http/api/upstream")("TIMEOUT_MS")}.`,
     says`stays open between requests for ${webSocket("idleTimeoutMs")} (`,
   ],
   "reference/cli": [
@@ -187,8 +187,8 @@ const CLAIMS = {
     says`--nodes N (1 to ${src("cli/commands/dev")("MAX_NODES")},`,
   ],
   "guides/testing": [
-    says`| seeds | ${src("simulator/simulate-options")("DEFAULT_SEEDS")} |`,
-    says`| rounds | ${src("simulator/simulate-options")("DEFAULT_ROUNDS")} |`,
+    says`| seeds | ${src("testing/simulator/simulate-options")("DEFAULT_SEEDS")} |`,
+    says`| rounds | ${src("testing/simulator/simulate-options")("DEFAULT_ROUNDS")} |`,
   ],
   "guides/kv": [
     says`| key | any string of up to ${kv("MAX_KEY_LENGTH")} UTF-16`,
@@ -196,18 +196,18 @@ const CLAIMS = {
     says`| ttlMs | a whole number from 1, up to ${kv("MAX_TTL_MS")} |`,
     says`| transact | ${kvSchemas("MAX_BATCH")} checks and ${kvSchemas("MAX_BATCH")} writes,`,
     says`| getMany | ${kvSchemas("MAX_BATCH")} keys and ${kvMachine("MAX_GET_MANY_BYTES")} of values`,
-    says`| page of list | …at most ${src("kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("kv/pages")("MAX_LIST_BYTES")} |`,
-    says`in atomic batches of ${src("kv/state")("MAX_DELETES")} keys`,
-    says`refuses a listing of more than ${src("kv/client/whole")("MAX_LISTING_BYTES")}.`,
+    says`| page of list | …at most ${src("services/kv/pages")("MAX_PAGE_ENTRIES")}) or about ${src("services/kv/pages")("MAX_LIST_BYTES")} |`,
+    says`in atomic batches of ${src("services/kv/state")("MAX_DELETES")} keys`,
+    says`refuses a listing of more than ${src("services/kv/client/whole")("MAX_LISTING_BYTES")}.`,
     says`the last ${kvHistory("MAX_HISTORY_CHANGES")} changes or ${kvHistory("MAX_HISTORY_BYTES")} in memory`,
-    says`Each list may have ${src("commit/calls")("MAX_COMMIT_ITEMS")} items`,
+    says`Each list may have ${src("services/commit/calls")("MAX_COMMIT_ITEMS")} items`,
   ],
   "guides/watch": [
     says`maxStaleMs (default ${mirror("DEFAULT_MAX_STALE_MS")}, at least ${mirror("MIN_STALE_MS")})`,
     says`the default limit is ${mirror("DEFAULT_SYNC_MS")}.`,
-    says`runs again every ${src("rsm/reads/staleness")("TIME_STEP_MS")} (`,
+    says`runs again every ${src("kernel/rsm/reads/staleness")("TIME_STEP_MS")} (`,
     says`maxSubscriptions (${core.maxSubscriptions})`,
-    says`started over ${src("kv/client/watch")("MAX_SNAPSHOT_ATTEMPTS")} times`,
+    says`started over ${src("services/kv/client/watch")("MAX_SNAPSHOT_ATTEMPTS")} times`,
   ],
   "guides/jobs": [
     says`each failure, up to ${jobs("MAX_DOUBLED_BACKOFF_MS")}.`,
@@ -219,12 +219,12 @@ const CLAIMS = {
   "guides/job-management": [
     says`at most ${jobs("RETAINED_JOBS")} done jobs. Their data, results and steps may take ${jobs("RETAINED_BYTES")}.`,
     says`kept for at most ${RETAINED_MS.done}, and failed jobs for ${RETAINED_MS.failed}.`,
-    says`a worker runs ${src("jobs/client/client")("concurrency")} job at`,
+    says`a worker runs ${src("services/jobs/client/client")("concurrency")} job at`,
   ],
   "guides/elections": [
-    says`it warns after ${src("locks/recipes/election")("WARN_AFTER_MS")}.`,
+    says`it warns after ${src("services/locks/recipes/election")("WARN_AFTER_MS")}.`,
     says`stored, up to ${locks("MAX_ONCE_TTL_MS")}.`,
-    says`up to ${src("locks/machine/flight-messages")("MAX_RESULT_BYTES")} encoded`,
+    says`up to ${src("services/locks/machine/flight-messages")("MAX_RESULT_BYTES")} encoded`,
     says`Keys have up to ${locks("MAX_NAME_LENGTH")} characters`,
     says`at most ${flights("MAX_FLIGHTS")} keys, and ${flights("MAX_CALLERS_PER_FLIGHT")} clients`,
     says`at most ${maxOnceClaims} unexpired claims`,
@@ -236,20 +236,20 @@ const CLAIMS = {
     says`| size | ${lockCache("size")} |`,
   ],
   "guides/edge": [
-    says`| timeoutMs | ${src("entry/edge")("timeoutMs")} | …At most ${src("edge/checks")("MAX_CALL_MS")}.`,
+    says`| timeoutMs | ${src("entry/edge")("timeoutMs")} | …At most ${src("services/edge/checks")("MAX_CALL_MS")}.`,
     says`| silenceMs | ${src("entry/edge")("silenceMs")} |`,
-    says`Default ${src("edge/locks")("DEFAULT_TTL_MS")}, from ${core.minSessionTtlMs} to ${core.maxSessionTtlMs}.`,
-    says`by default. At most ${src("edge/locks")("MAX_WAIT_MS")}.`,
+    says`Default ${src("services/edge/locks")("DEFAULT_TTL_MS")}, from ${core.minSessionTtlMs} to ${core.maxSessionTtlMs}.`,
+    says`by default. At most ${src("services/edge/locks")("MAX_WAIT_MS")}.`,
   ],
   "guides/state-machines": [
     says`at most ${values("STATE_DEPTH")} levels deep`,
-    says`may add ${src("jobs/machine/outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("jobs/machine/outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
-    says`queues have ${src("jobs/machine/outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
+    says`may add ${src("services/jobs/machine/outbox")("MAX_JOBS_PER_STEP")} jobs or ${src("services/jobs/machine/outbox")("MAX_JOB_BYTES_PER_STEP")}.`,
+    says`queues have ${src("services/jobs/machine/outbox")("MAX_BACKLOG_BYTES")} of unfinished`,
   ],
   "operations/security": [
-    says`Token of at most ${src("auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,
-    says`at least ${src("auth/secrets")("MIN_SECRET_LENGTH")} characters`,
-    says`up to ${src("auth/secrets")("MAX_SECRETS")} secrets`,
+    says`Token of at most ${src("kernel/auth/credentials")("MAX_CREDENTIAL_LENGTH")} characters`,
+    says`at least ${src("kernel/auth/secrets")("MIN_SECRET_LENGTH")} characters`,
+    says`up to ${src("kernel/auth/secrets")("MAX_SECRETS")} secrets`,
   ],
 };
 

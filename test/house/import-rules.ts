@@ -1,5 +1,21 @@
 import { type Import, importsOf, type Source } from "./source.ts";
 
+/** The folders of `src`, from the top. Each imports only from itself and from the rows below it. */
+export const LAYERS: readonly (readonly string[])[] = [
+  ["cli"],
+  ["entry", "adapters"],
+  ["hosting", "testing"],
+  ["services"],
+  ["kernel"],
+];
+
+/** `transports` imports only the kernel, and is for the rows above the services. */
+function breaksLayers(from: string, to: string): boolean {
+  const layerOf = (path: string) => (path.startsWith("src/") ? path.split("/")[1] : path.split("/")[0]);
+  const rowOf = (layer: string) => LAYERS.findIndex((row) => row.includes(layer === "transports" ? "services" : layer));
+  return layerOf(from) !== layerOf(to) && rowOf(layerOf(from)) >= rowOf(layerOf(to));
+}
+
 /** The folders that each folder may import, besides itself and `util`. See ARCHITECTURE.md. */
 const allowedImports: Readonly<Record<string, readonly string[]>> = {
   util: [],
@@ -85,6 +101,7 @@ function whyNotFile(path: string, { target = "", specifier }: Import): string {
   if (from === to) return "";
   if (to === undefined || from === undefined) return "published code may import only published code";
   if (to === "mod.ts") return "mod.ts is for users only";
+  if (breaksLayers(path, target)) return "a folder of src imports only from the rows below it";
   if (to === "util") return "";
   const allowed = mayImport(from, to);
   if (allowed === undefined) return `the import rules do not list the folder ${from}`;
@@ -94,11 +111,11 @@ function whyNotFile(path: string, { target = "", specifier }: Import): string {
 function whyNotPackage(path: string, { specifier }: Import, dependencies: readonly string[]): string {
   if (specifier.startsWith("node:")) return "";
   // The dashboard's page is bundled with its libraries before it is published.
-  if (path.startsWith("src/http/dashboard/page/") && /^(preact|uplot)(\/|$)/.test(specifier)) return "";
+  if (path.startsWith("src/hosting/http/dashboard/page/") && /^(preact|uplot)(\/|$)/.test(specifier)) return "";
   if (specifier === "@opentelemetry/api" && path === "src/entry/otel.ts") return "";
   if (specifier === "socket.io-adapter" && path === "src/adapters/socket.io.ts") return "";
   if (specifier === "@verrou/core" && path === "src/adapters/verrou.ts") return "";
-  if (specifier.startsWith("npm:isomorphic-ws@") && path === "transports/websocket-deno.ts") return "";
+  if (specifier.startsWith("npm:isomorphic-ws@") && path === "transports/websocket/deno.ts") return "";
   if (!dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`)))
     return "not in dependencies";
   if (sockets.includes(specifier) && !path.startsWith("transports/websocket"))
@@ -108,9 +125,11 @@ function whyNotPackage(path: string, { specifier }: Import, dependencies: readon
 
 function folderOf(path: string): string | undefined {
   if (path === "mod.ts") return "mod.ts";
-  const [top, folder] = path.split("/");
+  const [top, layer, folder] = path.split("/");
   if (top === "transports") return "transports";
-  return top === "src" ? folder : undefined;
+  if (top !== "src") return undefined;
+  const hasOwnFiles = !["kernel", "services", "hosting"].includes(layer);
+  return hasOwnFiles && !["offline", "simulator", "conformance"].includes(folder) ? layer : folder;
 }
 
 /** Files that no entry point reaches. */

@@ -3,12 +3,10 @@ import * as assert from "uvu/assert";
 import { serviceNamesIn } from "./kernel-names.ts";
 import { published, source } from "./source.ts";
 
-const namesIn = (text: string, path = "src/rsm/core.ts") => serviceNamesIn(source(path, text)).length;
+const namesIn = (text: string, path = "src/kernel/rsm/core.ts") => serviceNamesIn(source(path, text)).length;
 
 test("no file of the kernel names a service", () => {
-  const kernel = published.filter(({ path }) =>
-    /^src\/(paxos|config|rsm|replica|storage|machine|client|protocol|quota|auth|time|util)\//.test(path),
-  );
+  const kernel = published.filter(({ path }) => path.startsWith("src/kernel/"));
   assert.ok(kernel.length > 300);
   assert.equal(kernel.flatMap(serviceNamesIn), []);
 });
@@ -28,8 +26,8 @@ test("a service's name is found in imports, fields and strings, in any case", ()
 
 test("public names, comments, longer words and the directory's lock pass", () => {
   assert.is(namesIn('ctx.addJob(); fail("LockLost"); // such as jobs\nconst clock = blocks + release;'), 0);
-  assert.is(namesIn("disk.lock();", "src/storage/disk.ts"), 0);
-  assert.is(namesIn("disk.jobs();", "src/storage/disk.ts"), 1);
+  assert.is(namesIn("disk.lock();", "src/kernel/storage/disk.ts"), 0);
+  assert.is(namesIn("disk.jobs();", "src/kernel/storage/disk.ts"), 1);
 });
 
 test.run();

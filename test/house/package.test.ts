@@ -7,7 +7,7 @@ import { readFile } from "./source.ts";
 const manifests = readManifests();
 const { "package.json": npm, "deno.json": jsr } = manifests;
 const changelog = readFile("CHANGELOG.md");
-const [inlineImport] = /npm:[^"]+/.exec(readFile("transports/websocket-deno.ts"));
+const [inlineImport] = /npm:[^"]+/.exec(readFile("transports/websocket/deno.ts"));
 
 function versionProblems(jsr, changelog: string): string[] {
   const newest = changelog.match(/^## (\d\S*)/m)?.[1];

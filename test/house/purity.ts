@@ -3,27 +3,28 @@ import { importsOf, lineOf, type Source, walk } from "./source.ts";
 
 /** Deterministic code. */
 const core = [
-  /^src\/(util|protocol|paxos|config|quota|rsm|machine|gateway)\//,
-  /^src\/kv\/(?!client\/)/,
-  /^src\/commit\/(?!client\.ts)/,
-  /^src\/(locks|jobs)\/machine\//,
-  /^src\/jobs\/(admission\/|quota-texts\.ts$)/,
+  /^src\/kernel\/(util|protocol|paxos|config|quota|rsm|machine)\//,
+  /^src\/services\/gateway\//,
+  /^src\/services\/kv\/(?!client\/)/,
+  /^src\/services\/commit\/(?!client\.ts)/,
+  /^src\/services\/(locks|jobs)\/machine\//,
+  /^src\/services\/jobs\/(admission\/|quota-texts\.ts$)/,
 ];
 
 /** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
 const outsideCore = [
   // These replace the host's globals while a user's handler runs, and compute nothing from them.
-  /^src\/machine\/(handler-globals|kept-globals|running-handler)\.ts$/,
+  /^src\/kernel\/machine\/(handler-globals|kept-globals|running-handler)\.ts$/,
   // Every runtime of a node has `Buffer`.
-  /^src\/util\/buffers\.ts$/,
+  /^src\/kernel\/util\/buffers\.ts$/,
   /^mod\.ts$/,
   /^transports\//,
-  /^src\/kv\/client\//,
-  /^src\/commit\/client\.ts/,
-  /^src\/channels\//,
-  /^src\/(adapters|app|auth|cli|client|common|conformance|edge|entry|host|http|offline|replica|setup|simulator|storage|testing|time)\//,
-  /^src\/jobs\/client\//,
-  /^src\/locks\/(client\/|recipes\/|cluster-locks\.ts$)/,
+  /^src\/(adapters|cli|entry|hosting|testing)\//,
+  /^src\/kernel\/(auth|client|replica|storage|time)\//,
+  /^src\/services\/(app|channels|common|edge)\//,
+  /^src\/services\/(kv|jobs|locks)\/client\//,
+  /^src\/services\/commit\/client\.ts/,
+  /^src\/services\/locks\/(recipes\/|cluster-locks\.ts$)/,
 ];
 
 /** Where the name of a runtime may be written at all. */
@@ -32,8 +33,8 @@ const hands = [
   /^src\/adapters\/socket\.io\/parts/,
   /^transports\/builtin/,
   /^transports\/websocket/,
-  /^src\/storage\/file/,
-  /^src\/(setup|entry|host|cli|conformance)\//,
+  /^src\/kernel\/storage\/file/,
+  /^src\/(entry|cli(?!\/offline)|hosting\/(setup|host)|testing\/conformance)\//,
 ];
 
 const impureNames = new Set([
@@ -76,18 +77,18 @@ export function impurities(source: Source): string[] {
 
 /** The storage and transport contracts are types over promises; their place is with the shared words. */
 function isContract({ path }: Source, node: ts.Node): boolean {
-  return path.startsWith("src/protocol/") && ts.isTypeReferenceNode(node.parent) && node.getText() === "Promise";
+  return path.startsWith("src/kernel/protocol/") && ts.isTypeReferenceNode(node.parent) && node.getText() === "Promise";
 }
 
 /** The codec, the end of an upgrade's wait, the type of a row, copies of a state, and the `at` of `ctx.addJob`. */
 const carriesDates = [
-  "src/protocol/codec/values.ts",
-  "src/protocol/hold-text.ts",
-  "src/machine/definition.ts",
-  "src/jobs/machine/outbox.ts",
-  "src/machine/plain/data.ts",
-  "src/machine/plain/leaf-guard.ts",
-  "src/machine/table.ts",
+  "src/kernel/protocol/codec/values.ts",
+  "src/kernel/protocol/hold-text.ts",
+  "src/kernel/machine/definition.ts",
+  "src/services/jobs/machine/outbox.ts",
+  "src/kernel/machine/plain/data.ts",
+  "src/kernel/machine/plain/leaf-guard.ts",
+  "src/kernel/machine/table.ts",
 ];
 
 /** Dates are values that the codec carries, and a clock only when no moment is given. */

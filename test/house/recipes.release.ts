@@ -16,7 +16,7 @@ import { connect, startReplica } from "../../mod.ts";
 import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { locks } from "../../src/entry/locks.ts";
-import { fileStorage } from "../../src/storage/file.ts";
+import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster, ViewstampError } from "../../mod.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import { read } from "./figures.ts";
 
 function namesIn(text: string, pattern: RegExp): string[] {
@@ -24,7 +24,7 @@ function rowsOf(section: string): string[] {
 }
 
 test("the events are those of the code", () => {
-  const types = read("src/rsm/events.ts") + read("src/replica/contract.ts");
+  const types = read("src/kernel/rsm/events.ts") + read("src/kernel/replica/contract.ts");
   assert.equal(
     rowsOf(sectionOf("metrics", "Events")).filter((name) => name !== "event"),
     namesIn(types, /(?<=readonly event: ")\w+/g),
@@ -32,7 +32,7 @@ test("the events are those of the code", () => {
 });
 
 test("every field of a status is listed", () => {
-  const [type] = read("src/protocol/client-messages.ts").match(/^export interface NodeStatus \{.*?^\}/ms);
+  const [type] = read("src/kernel/protocol/client-messages.ts").match(/^export interface NodeStatus \{.*?^\}/ms);
   const rows = rowsOf(sectionOf("options", "Status"));
   assert.equal(
     namesIn(type, /(?<=^ {2}readonly )\w+/gm).filter((field) => !rows.includes(field)),
@@ -61,7 +61,7 @@ test("the gauges are those of a primary with the built-in machines", async () =>
 });
 
 test("the help of every error code leads to an entry", () => {
-  const codes = namesIn(read("src/protocol/errors.ts"), /(?<=^ {2}\| ")\w+/gm);
+  const codes = namesIn(read("src/kernel/protocol/errors.ts"), /(?<=^ {2}\| ")\w+/gm);
   const entries = namesIn(read("docs/reference/errors.md"), /(?<=^### )\w+/gm);
   assert.equal(
     codes.map((code) => new ViewstampError(code, "").help),

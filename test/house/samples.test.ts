@@ -28,7 +28,7 @@ function headSamples(): Sample[] {
 
 /** The examples on the methods of `open`'s handle. */
 function methodSamples(): Sample[] {
-  return ["src/app/app.ts", "src/jobs/client/client.ts", "src/kv/calls.ts"]
+  return ["src/services/app/app.ts", "src/services/jobs/client/client.ts", "src/services/kv/calls.ts"]
     .flatMap((path) => samplesIn(`${path}.md`, readFile(path).replaceAll(/^ {3}\* /gm, "")))
     .map(({ place, code }) => ({ place, code: `export declare const app: import("viewstamp").App; ${code}` }));
 }

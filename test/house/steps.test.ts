@@ -9,7 +9,7 @@ import { programOf } from "./sample-types.ts";
 import { lineOf, published, source, walk } from "./source.ts";
 
 const planted = source(
-  "src/storage/planted.ts",
+  "src/kernel/storage/planted.ts",
   `import { call, closeQuietly, ignoringFailure, runAsync, type Steps } from "./steps.ts";
   export function* slips(log: { seal(): Steps }, spare: typeof log | undefined, isOpen: boolean) {
     closeQuietly(); // dropped

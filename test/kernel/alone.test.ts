@@ -5,10 +5,10 @@ import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { replicated } from "../../src/machine/replicated.ts";
-import { systemMachine } from "../../src/machine/system.ts";
-import { featureLevel, NEWEST_FEATURE_LEVEL } from "../../src/protocol/machine-versions.ts";
-import { ReplicatedState } from "../../src/rsm/state/state.ts";
+import { replicated } from "../../src/kernel/machine/replicated.ts";
+import { systemMachine } from "../../src/kernel/machine/system.ts";
+import { featureLevel, NEWEST_FEATURE_LEVEL } from "../../src/kernel/protocol/machine-versions.ts";
+import { ReplicatedState } from "../../src/kernel/rsm/state/state.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { until } from "../harness/until.ts";
 import { counterBy } from "./counter.ts";
@@ -33,7 +33,7 @@ function levelOf({ at, chunks }) {
 const statusesOf = (replicas) => Promise.all(replicas.map((replica) => replica.status()));
 
 test("the bundle has only the kernel, the memory transport and valibot", async () => {
-  const others = Object.keys(metafile.inputs).filter((path) => !path.startsWith("src/"));
+  const others = Object.keys(metafile.inputs).filter((path) => !path.startsWith("src/kernel/"));
   const named = others.map((path) => /node_modules\/([^/]+)/.exec(path)?.[1] ?? path);
   assert.equal([...new Set(named)].sort(), [PROGRAM, "transports/memory.ts", "valibot"]);
   const { outputFiles } = await build({ ...options, entryPoints: [PROGRAM], write: false });

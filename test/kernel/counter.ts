@@ -1,11 +1,11 @@
 // A cluster of counters. This file imports only the kernel and the memory transport.
 import * as v from "valibot";
-import { downloadState } from "../../src/client/admin/backup.ts";
-import { connectClient } from "../../src/client/connect.ts";
-import { command, defineMachine, query } from "../../src/machine/define.ts";
-import { launch } from "../../src/replica/launch.ts";
-import { memoryStorage } from "../../src/storage/memory.ts";
-import { systemEnvironment } from "../../src/time/environment.ts";
+import { downloadState } from "../../src/kernel/client/admin/backup.ts";
+import { connectClient } from "../../src/kernel/client/connect.ts";
+import { command, defineMachine, query } from "../../src/kernel/machine/define.ts";
+import { launch } from "../../src/kernel/replica/launch.ts";
+import { memoryStorage } from "../../src/kernel/storage/memory.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 
 const TIMEOUT_MS = 180_000;

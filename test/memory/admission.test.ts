@@ -4,7 +4,7 @@ import * as v from "valibot";
 import { command, connect, defineMachine } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import { until } from "../harness/virtual-time.ts";
 import { startNodes, test, times } from "./support.ts";
 

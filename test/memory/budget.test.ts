@@ -1,20 +1,20 @@
 // The budget for bytes outside the heap.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { EntryMap } from "../../src/kv/counted-map.ts";
-import { kv } from "../../src/kv/machine.ts";
-import { account, storeOf } from "../../src/kv/state.ts";
-import { snapshotOf } from "../../src/kv/state-snapshot.ts";
-import { packed } from "../../src/kv/values.ts";
-import { defineMachine } from "../../src/machine/define.ts";
-import { measureValue } from "../../src/protocol/machine-memory.ts";
-import { coreOptionsOf } from "../../src/replica/setup/core-options.ts";
-import { Slice } from "../../src/rsm/scheduler.ts";
-import { StateMeter } from "../../src/rsm/state/state-meter.ts";
-import { SeededRandom } from "../../src/util/random.ts";
-import { VersionedMap } from "../../src/util/versioned-map.ts";
+import { defineMachine } from "../../src/kernel/machine/define.ts";
+import { measureValue } from "../../src/kernel/protocol/machine-memory.ts";
+import { coreOptionsOf } from "../../src/kernel/replica/setup/core-options.ts";
+import { Slice } from "../../src/kernel/rsm/scheduler.ts";
+import { StateMeter } from "../../src/kernel/rsm/state/state-meter.ts";
+import { SeededRandom } from "../../src/kernel/util/random.ts";
+import { VersionedMap } from "../../src/kernel/util/versioned-map.ts";
+import { EntryMap } from "../../src/services/kv/counted-map.ts";
+import { kv } from "../../src/services/kv/machine.ts";
+import { account, storeOf } from "../../src/services/kv/state.ts";
+import { snapshotOf } from "../../src/services/kv/state-snapshot.ts";
+import { packed } from "../../src/services/kv/values.ts";
 import { read } from "../house/figures.ts";
-import { drain, Host } from "../machine/support.ts";
+import { drain, Host } from "../kernel/machine/support.ts";
 import { Driver } from "./driver.ts";
 import { sizingTables } from "./sizing.ts";
 

@@ -4,8 +4,8 @@ import * as v from "valibot";
 import { command, connect, defineMachine, query } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
-import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
+import { viewstampJobs } from "../../src/services/jobs/machine/machine.ts";
 import { sleep, until } from "../harness/virtual-time.ts";
 import { startNodes, test, times } from "./support.ts";
 

@@ -1,12 +1,12 @@
 // The built-in machines without a cluster, and seeded inputs for them.
 
 import * as assert from "uvu/assert";
-import { COMMIT_LEVELS } from "../../src/commit/levels.ts";
-import { withSystem } from "../../src/gateway/assembly.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
-import { replicated } from "../../src/machine/replicated.ts";
-import { decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { versionOf } from "../../src/protocol/machine-versions.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
+import { replicated } from "../../src/kernel/machine/replicated.ts";
+import { decodeReply, encodeCall } from "../../src/kernel/protocol/calls.ts";
+import { versionOf } from "../../src/kernel/protocol/machine-versions.ts";
+import { COMMIT_LEVELS } from "../../src/services/commit/levels.ts";
+import { withSystem } from "../../src/services/gateway/assembly.ts";
 
 /**
  * Short inputs cost most in rows and indexes, and long ones in copies and decoded values. `mixed` chooses each time.

@@ -1,9 +1,10 @@
 // Seeded calls of today's clients and workers, which lead jobs through every way to wait, fail, be undone and retried.
-import { Journal } from "../../src/jobs/machine/journal/journal.ts";
-import { TIME_LIMIT_EXCEEDED } from "../../src/jobs/machine/limits.ts";
-import { encodeValue } from "../../src/protocol/codec/values.ts";
-import { Random } from "../../src/simulator/world/random.ts";
-import { done, failed, type Loose, type Replica, stage } from "../jobs/support.ts";
+
+import { encodeValue } from "../../src/kernel/protocol/codec/values.ts";
+import { Journal } from "../../src/services/jobs/machine/journal/journal.ts";
+import { TIME_LIMIT_EXCEEDED } from "../../src/services/jobs/machine/limits.ts";
+import { Random } from "../../src/testing/simulator/world/random.ts";
+import { done, failed, type Loose, type Replica, stage } from "../services/jobs/support.ts";
 
 const SESSIONS = ["1.1", "1.2"];
 export const QUEUES = ["q", "rated €"];

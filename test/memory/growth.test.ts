@@ -2,12 +2,12 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { COMMIT_CALL } from "../../src/commit/calls.ts";
-import { gatewaySchemas } from "../../src/gateway/calls.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
-import { WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
-import { LOCK_RESERVES } from "../../src/locks/machine/reserves.ts";
-import { HEAP_SHARES } from "../../src/protocol/heap-shares.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
+import { HEAP_SHARES } from "../../src/kernel/protocol/heap-shares.ts";
+import { COMMIT_CALL } from "../../src/services/commit/calls.ts";
+import { gatewaySchemas } from "../../src/services/gateway/calls.ts";
+import { WORK_RESERVE } from "../../src/services/jobs/machine/quota/shares.ts";
+import { LOCK_RESERVES } from "../../src/services/locks/machine/reserves.ts";
 import { Driver } from "./driver.ts";
 import { RECIPES } from "./recipes.ts";
 
@@ -23,7 +23,7 @@ const BOUNDS = {
   "viewstampJobs.work: new queue": 9000,
   "viewstampJobs.work: new worker": 2500,
   "viewstampJobs.follow": 2500,
-  // The job is unpacked. test/jobs/packed.test.ts checks the bound on their number.
+  // The job is unpacked. test/services/jobs/packed.test.ts checks the bound on their number.
   "viewstampJobs.work: take": 4000,
   "viewstampJobs.work: last failure": 400,
   "viewstampJobs.work: sleep": 400,

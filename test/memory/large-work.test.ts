@@ -5,8 +5,8 @@ import * as assert from "uvu/assert";
 import { connect } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { TIMEOUTS } from "../../src/jobs/client/timeouts.ts";
-import { SeededRandom } from "../../src/util/random.ts";
+import { SeededRandom } from "../../src/kernel/util/random.ts";
+import { TIMEOUTS } from "../../src/services/jobs/client/timeouts.ts";
 import { sample } from "../harness/seeds.ts";
 import { startNodes, test } from "./support.ts";
 

@@ -3,8 +3,8 @@
 import * as v from "valibot";
 import { command, defineMachine } from "../../mod.ts";
 import { collectGarbage } from "../harness/garbage.ts";
-import { childrenOf, isObject, operate } from "../machine/generated-handlers.ts";
-import { drain, hostAt } from "../machine/support.ts";
+import { childrenOf, isObject, operate } from "../kernel/machine/generated-handlers.ts";
+import { drain, hostAt } from "../kernel/machine/support.ts";
 
 const ENTRIES = {
   objects: () => ({}),

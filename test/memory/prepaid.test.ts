@@ -3,13 +3,13 @@
 import { deepStrictEqual } from "node:assert";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { Journal } from "../../src/jobs/machine/journal/journal.ts";
-import { ERROR_DROPPED } from "../../src/jobs/machine/limits.ts";
-import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { encodeValue } from "../../src/kernel/protocol/codec/values.ts";
+import { Journal } from "../../src/services/jobs/machine/journal/journal.ts";
+import { ERROR_DROPPED } from "../../src/services/jobs/machine/limits.ts";
 import { sample } from "../harness/seeds.ts";
-import { act } from "../jobs/generated-calls.ts";
-import { done, failed, type Loose, Replica } from "../jobs/support.ts";
-import { jobsVersion } from "../jobs/versions.ts";
+import { act } from "../services/jobs/generated-calls.ts";
+import { done, failed, type Loose, Replica } from "../services/jobs/support.ts";
+import { jobsVersion } from "../services/jobs/versions.ts";
 import { begin, beginWithEnds, jobsOf, meetFate } from "./generated-fates.ts";
 
 const [RUNS = sample(1, 2), FIRST = 1] = process.argv.slice(2).map(Number).filter(Boolean);

@@ -4,7 +4,7 @@ import { connect, issueCredential } from "../../mod.ts";
 import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { viewstampJobs } from "../../src/jobs/machine/machine.ts";
+import { viewstampJobs } from "../../src/services/jobs/machine/machine.ts";
 import { sample } from "../harness/seeds.ts";
 import { until } from "../harness/virtual-time.ts";
 import { startNodes, test } from "./support.ts";

@@ -1,11 +1,11 @@
 // One connection that holds thousands of sessions and subscriptions, in place of as many clients.
 import { once } from "node:events";
 import WebSocket from "ws";
-import { clientHello } from "../../src/client/connection/hello.ts";
-import { encodeAnswer, encodeCall } from "../../src/protocol/calls.ts";
-import { encodeHello } from "../../src/protocol/codec/hello-codec.ts";
-import { decodeServerFrame, encodeClientFrame } from "../../src/protocol/codec/wire.ts";
-import { fingerprintOf } from "../../src/protocol/fingerprint.ts";
+import { clientHello } from "../../src/kernel/client/connection/hello.ts";
+import { encodeAnswer, encodeCall } from "../../src/kernel/protocol/calls.ts";
+import { encodeHello } from "../../src/kernel/protocol/codec/hello-codec.ts";
+import { decodeServerFrame, encodeClientFrame } from "../../src/kernel/protocol/codec/wire.ts";
+import { fingerprintOf } from "../../src/kernel/protocol/fingerprint.ts";
 
 const BATCH = 512;
 

@@ -1,8 +1,8 @@
 // The costliest legal uses of each built-in command. A recipe prepares the state and returns the command's input. Its
 // title is the command, and after a colon the variant.
 
-import * as limits from "../../src/jobs/machine/limits.ts";
-import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { encodeValue } from "../../src/kernel/protocol/codec/values.ts";
+import * as limits from "../../src/services/jobs/machine/limits.ts";
 import type { Driver } from "./driver.ts";
 
 const HOUR = 3_600_000;

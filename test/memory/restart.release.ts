@@ -6,7 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, startReplica } from "../../mod.ts";
 import { kv } from "../../src/entry/kv.ts";
-import { fileStorage } from "../../src/storage/file.ts";
+import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 import { NODE, needing } from "../harness/needs.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";

@@ -1,7 +1,7 @@
 // Sagas on a node whose keys have filled the quota.
 import * as assert from "uvu/assert";
 import { open } from "../../mod.ts";
-import { quotaRefusalIn } from "../../src/jobs/client/steps/quota-wait.ts";
+import { quotaRefusalIn } from "../../src/services/jobs/client/steps/quota-wait.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/virtual-time.ts";
 import { startNodes, test } from "./support.ts";

@@ -1,17 +1,17 @@
 // What the default quota admits. The real machines store a sample, and the primary's own thresholds scale it up.
 
-import { freeForJobs, withJobs } from "../../src/jobs/admission/free-quota.ts";
-import { WORK_RESERVE } from "../../src/jobs/machine/quota/shares.ts";
-import { LOCK_RESERVES } from "../../src/locks/machine/reserves.ts";
-import { NOTHING_COUNTED } from "../../src/protocol/machine-memory.ts";
-import { freeForWrites, freeInReserve, LONG_VALUES_SHARE, usageOf } from "../../src/quota/usage.ts";
-import { coreOptionsOf } from "../../src/replica/setup/core-options.ts";
+import { NOTHING_COUNTED } from "../../src/kernel/protocol/machine-memory.ts";
+import { freeForWrites, freeInReserve, LONG_VALUES_SHARE, usageOf } from "../../src/kernel/quota/usage.ts";
+import { coreOptionsOf } from "../../src/kernel/replica/setup/core-options.ts";
+import { freeForJobs, withJobs } from "../../src/services/jobs/admission/free-quota.ts";
+import { WORK_RESERVE } from "../../src/services/jobs/machine/quota/shares.ts";
+import { LOCK_RESERVES } from "../../src/services/locks/machine/reserves.ts";
 import { constantsOf } from "../house/figures.ts";
 import { Driver } from "./driver.ts";
 
 const MIB = 2 ** 20;
 const SAMPLE = 100;
-const OPEN_SHARE = constantsOf("src/host/settings.ts")("NODE_HEAP_SHARE");
+const OPEN_SHARE = constantsOf("src/hosting/host/settings.ts")("NODE_HEAP_SHARE");
 const NODES = [512, 4096].flatMap((mib) =>
   Object.entries({ open: OPEN_SHARE, serve: 1 }).map(([name, share]) => ({
     title: `\`${name}\`, ${mib < 1024 ? `${mib} MiB` : `${mib / 1024} GiB`}`,

@@ -2,12 +2,12 @@
 import { startReplica } from "../../mod.ts";
 import { askCluster } from "../../src/cli/ask-cluster.ts";
 import { reportLines } from "../../src/cli/output/status-report.ts";
-import { builtInMachines } from "../../src/host/machines.ts";
-import { memoryStorage } from "../../src/storage/memory.ts";
+import { builtInMachines } from "../../src/hosting/host/machines.ts";
+import { memoryStorage } from "../../src/kernel/storage/memory.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 import { recordingTerminal } from "../cli/recording-terminal.ts";
 import { until, test as virtualTest } from "../harness/virtual-time.ts";
-import { Api } from "../http/api.ts";
+import { Api } from "../hosting/http/api.ts";
 
 let opened: AsyncDisposableStack;
 

@@ -1,8 +1,8 @@
 // A table takes about the memory that the quota counts for it, in whichever order its keys arrive.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { pack, Rows } from "../../src/machine/table-rows.ts";
-import { encodeValue } from "../../src/protocol/codec/values.ts";
+import { pack, Rows } from "../../src/kernel/machine/table-rows.ts";
+import { encodeValue } from "../../src/kernel/protocol/codec/values.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 
 const ROWS = 100_000;

@@ -21,7 +21,7 @@ async function bundle(contents, platform, outfile) {
   return Object.keys(inputs).filter((file) => inputs[file].bytesInOutput > 0);
 }
 
-const forNodes = /node_modules\/(@hono|hono|jose)\/|websocket-listener|ws-server|page\.generated/;
+const forNodes = /node_modules\/(@hono|hono|jose)\/|websocket\/listener|ws-server|page\.generated/;
 const clients = [
   'export * from "viewstamp/app";',
   'export * from "viewstamp/client";',

@@ -31,9 +31,9 @@ session.on("Debugger.scriptParsed", ({ params: { url } }) => {
 });
 session.post("Debugger.enable");
 session.disconnect();
-assert.ok(sources.includes("src/client/core.ts"), "the built files name their sources");
+assert.ok(sources.includes("src/kernel/client/core.ts"), "the built files name their sources");
 assert.deepEqual(
-  sources.filter((path) => /^src\/(rsm|paxos|http)\/|^src\/(kv|locks|jobs)\/.*machine\.ts/.test(path)),
+  sources.filter((path) => /^src\/\w+\/(rsm|paxos|http)\/|^src\/services\/(kv|locks|jobs)\/.*machine\.ts/.test(path)),
   [],
 );
 

@@ -5,7 +5,7 @@ import { connect } from "../../src/entry/client.ts";
 import { edgeClient } from "../../src/entry/edge.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { fileStorage } from "../../src/storage/file.ts";
+import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { webSocket } from "../../transports/websocket.ts";
 
 const [use, cluster, data] = process.argv.slice(2);

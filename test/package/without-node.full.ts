@@ -54,7 +54,7 @@ for (const [name, { start, tests }] of Object.entries(COMMANDS)) {
 
   test("the first level of tests passes", async () => {
     const output = await passes(tests);
-    assert.match(output, new RegExp(`^ok +${name} +test/paxos/`, "m"));
+    assert.match(output, new RegExp(`^ok +${name} +test/kernel/paxos/`, "m"));
     assert.match(output, /^\d{4,} passed, 0 failed$/m);
   });
 
@@ -62,7 +62,7 @@ for (const [name, { start, tests }] of Object.entries(COMMANDS)) {
     const { code, output } = await run(`${name} test`);
     assert.is(code, 1, output);
     assert.match(output, tests);
-    assert.is((await run(`${name} test test/paxos/acceptor.test.ts`)).code, 1);
+    assert.is((await run(`${name} test test/kernel/paxos/acceptor.test.ts`)).code, 1);
   });
 
   test.run();

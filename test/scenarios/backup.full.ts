@@ -6,7 +6,7 @@ import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, type MachineClient } from "../../src/entry/client.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
-import { kv } from "../../src/kv/machine.ts";
+import { kv } from "../../src/services/kv/machine.ts";
 import type { Child } from "../harness/child.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";

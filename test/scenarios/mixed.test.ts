@@ -1,8 +1,8 @@
 // A cluster of real processes with a replica on each runtime. Each is the primary in turn, and is then killed.
 // A restart costs a process, so `npm test` and `.ci/run` kill only the first.
 import { test } from "uvu";
-import { movePrimary } from "../../src/client/admin/admin.ts";
-import { systemEnvironment as environment } from "../../src/time/environment.ts";
+import { movePrimary } from "../../src/kernel/client/admin/admin.ts";
+import { systemEnvironment as environment } from "../../src/kernel/time/environment.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { oneWay } from "../harness/scenario.ts";
 import { sample } from "../harness/seeds.ts";

@@ -1,9 +1,9 @@
 // Asks one node for a session and listens to what it says, without a client library that would try again.
 import * as assert from "uvu/assert";
-import type { ServerMessage } from "../../src/protocol/client-messages.ts";
-import { encodeHello } from "../../src/protocol/codec/hello-codec.ts";
-import { decodeServerFrame, encodeClientFrame } from "../../src/protocol/codec/wire.ts";
-import { PROTOCOL_NEWEST, PROTOCOL_OLDEST } from "../../src/protocol/hello.ts";
+import type { ServerMessage } from "../../src/kernel/protocol/client-messages.ts";
+import { encodeHello } from "../../src/kernel/protocol/codec/hello-codec.ts";
+import { decodeServerFrame, encodeClientFrame } from "../../src/kernel/protocol/codec/wire.ts";
+import { PROTOCOL_NEWEST, PROTOCOL_OLDEST } from "../../src/kernel/protocol/hello.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import type { NodeProcess } from "../harness/node-process.ts";
 import { until } from "../harness/until.ts";

@@ -1,6 +1,6 @@
 // Rounds of SIGKILL of one, two or all replicas at random moments under load; after each every acknowledged write is
 // there.
-import { CORE_DEFAULTS } from "../../src/protocol/options.ts";
+import { CORE_DEFAULTS } from "../../src/kernel/protocol/options.ts";
 import type { Cluster, ClusterOptions } from "../harness/cluster.ts";
 import type { TestClient, Visitors } from "../harness/visitors.ts";
 import { within } from "../harness/within.ts";

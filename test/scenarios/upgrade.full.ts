@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect } from "../../src/entry/client.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
 import { webSocket } from "../../transports/websocket.ts";
 import { basket1, basket2 } from "../harness/basket.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";

@@ -8,25 +8,26 @@ import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { root } from "../runtimes.ts";
 import { SMALL_LIMITS } from "./small-limits.ts";
 
-export const MACHINE_SOURCE = /src\/(jobs\/machine|locks\/machine|kv(?!\/client)|gateway|commit(?!\/client))\/.*/;
+export const MACHINE_SOURCE =
+  /src\/(?:services\/)?(jobs\/machine|locks\/machine|kv(?!\/client)|gateway|commit(?!\/client))\/.*/;
 
 /** Both bundles have the same text, so their coverage can be added up. */
 const LIMIT_FUNCTION = `const limitOfBuild = (real, small) => (import.meta.url.endsWith("small.mjs") ? small : real);`;
 
 const ENTRY = `
-  export { builtInMachines } from "./src/host/machines.ts";
-  export { errorOf as commitErrorOf } from "./src/commit/calls.ts";
-  export { commitSchema } from "./src/commit/executor.ts";
-  export { jobCallSchema } from "./src/commit/job-call.ts";
-  export { GATEWAY_MACHINE, gatewaySchemas } from "./src/gateway/calls.ts";
-  export { withSystem } from "./src/gateway/assembly.ts";
-  export { Journal } from "./src/jobs/machine/journal/journal.ts";
-  export { keyOf } from "./src/jobs/machine/state/rows.ts";
-  export { freeSlotsOf, nextJob } from "./src/jobs/machine/workers/starting.ts";
-  export { storeOf } from "./src/kv/state.ts";
-  export { command, defineMachine } from "./src/machine/define.ts";
-  export { replicated } from "./src/machine/replicated.ts";
-  export { MachineError } from "./src/protocol/errors.ts";
+  export { builtInMachines } from "./src/hosting/host/machines.ts";
+  export { errorOf as commitErrorOf } from "./src/services/commit/calls.ts";
+  export { commitSchema } from "./src/services/commit/executor.ts";
+  export { jobCallSchema } from "./src/services/commit/job-call.ts";
+  export { GATEWAY_MACHINE, gatewaySchemas } from "./src/services/gateway/calls.ts";
+  export { withSystem } from "./src/services/gateway/assembly.ts";
+  export { Journal } from "./src/services/jobs/machine/journal/journal.ts";
+  export { keyOf } from "./src/services/jobs/machine/state/rows.ts";
+  export { freeSlotsOf, nextJob } from "./src/services/jobs/machine/workers/starting.ts";
+  export { storeOf } from "./src/services/kv/state.ts";
+  export { command, defineMachine } from "./src/kernel/machine/define.ts";
+  export { replicated } from "./src/kernel/machine/replicated.ts";
+  export { MachineError } from "./src/kernel/protocol/errors.ts";
 `;
 
 /** The result has a second build as `small`, with `limits`. `edit` may change the text of each source file. */

@@ -1,5 +1,5 @@
 // Checks the law on one run.
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { checkEmptying } from "./emptying.ts";
 import { Law, type Options } from "./law.ts";
 import { RELEASED_FAULTS } from "./released-faults.ts";

@@ -1,5 +1,5 @@
 // Deletes everything through the machines' own commands. Whatever is then left has leaked.
-import { QUEUE_LIMITS } from "../../src/jobs/machine/controls.ts";
+import { QUEUE_LIMITS } from "../../src/services/jobs/machine/controls.ts";
 import { advance, DAY_MS, endSession } from "./calls/primary.ts";
 import type { Generator } from "./generator.ts";
 import { JOBS, type Replica, same } from "./replica.ts";

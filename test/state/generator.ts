@@ -1,9 +1,10 @@
 // What the actions in calls/ have at hand: a seeded choice, the clock, the sessions, and a way to call the machines.
 // They learn the state only from replies and notices, so they run against any release.
-import { COMMIT_LEVELS } from "../../src/commit/levels.ts";
-import { decodeNotice, decodeReply, encodeCall } from "../../src/protocol/calls.ts";
-import { Random } from "../../src/simulator/world/random.ts";
-import type { Loose } from "../jobs/support.ts";
+
+import { decodeNotice, decodeReply, encodeCall } from "../../src/kernel/protocol/calls.ts";
+import { COMMIT_LEVELS } from "../../src/services/commit/levels.ts";
+import { Random } from "../../src/testing/simulator/world/random.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { type Entry, type Replica, SYSTEM } from "./replica.ts";
 import { callKey, extremeOf, fitted, schemasOf } from "./schemas.ts";
 

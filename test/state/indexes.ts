@@ -1,6 +1,6 @@
 // Turns the whole memory of a replica's machines into plain values, private fields included. A new index is therefore
 // compared with a rebuilt one unless it is listed here.
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { JOBS, type Replica } from "./replica.ts";
 
 /** By class: the fields that a restored replica need not share. */

@@ -1,5 +1,5 @@
 // Tracks which calls, and which fields and variants of their inputs, have never been part of a successful call.
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { eachPart, partsOf, schemasOf } from "./schemas.ts";
 
 /** The parts of a schema with which no call can succeed. */

@@ -1,7 +1,7 @@
 // Enough runs to use every field in every version.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { MAX_VALUE_DEPTH } from "../../src/jobs/machine/limits.ts";
+import { MAX_VALUE_DEPTH } from "../../src/services/jobs/machine/limits.ts";
 import { buildOf } from "./build.ts";
 import { setVersions } from "./calls/primary.ts";
 import { check } from "./check.ts";

@@ -1,10 +1,11 @@
 // A machine's state is its snapshot (docs/internals/contributing.md#the-state-law). A replica executes a log beside a
 // twin, which is again and again restored from the replica's snapshot.
-import { JobMemory } from "../../src/jobs/admission/job-memory.ts";
-import { tryDecodeCall } from "../../src/machine/interceptor.ts";
-import { decodeReply } from "../../src/protocol/calls.ts";
-import { Random } from "../../src/simulator/world/random.ts";
-import type { Loose } from "../jobs/support.ts";
+
+import { tryDecodeCall } from "../../src/kernel/machine/interceptor.ts";
+import { decodeReply } from "../../src/kernel/protocol/calls.ts";
+import { JobMemory } from "../../src/services/jobs/admission/job-memory.ts";
+import { Random } from "../../src/testing/simulator/world/random.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { contentOf } from "./indexes.ts";
 import type { Inputs } from "./inputs.ts";
 import { checkPrepaid } from "./prepaid-jobs.ts";

@@ -1,5 +1,5 @@
 // The quota's law for single jobs (docs/internals/jobs.md#prepaid-jobs). test/memory/prepaid.test.ts checks the sums.
-import { partsMemory } from "../../src/jobs/machine/quota/lists.ts";
+import { partsMemory } from "../../src/services/jobs/machine/quota/lists.ts";
 import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
 
 /** A job that has stored nothing since it was added keeps no more than it has paid for. */

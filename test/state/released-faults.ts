@@ -1,6 +1,6 @@
 // Released versions must execute as they did, so the law cannot hold for their faults. Each is recognised here by its
 // symptom, and only up to the last version that has it. Never list a version that is not released.
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import type { Generator } from "./generator.ts";
 import { type Entry, JOBS, type Replica } from "./replica.ts";
 import { unwokenQueue } from "./stranded-jobs.ts";

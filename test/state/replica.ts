@@ -1,9 +1,9 @@
 // The built-in machines of one build, executing log entries as a node would.
 import { inspect } from "node:util";
 import * as v from "valibot";
-import { OLDEST_VERSION } from "../../src/jobs/machine/lowest-version.ts";
-import { decodeValue } from "../../src/protocol/codec/values.ts";
-import type { Loose } from "../jobs/support.ts";
+import { decodeValue } from "../../src/kernel/protocol/codec/values.ts";
+import { OLDEST_VERSION } from "../../src/services/jobs/machine/lowest-version.ts";
+import type { Loose } from "../services/jobs/support.ts";
 
 export const JOBS = "viewstampJobs";
 export const SYSTEM = "~system";

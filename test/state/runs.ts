@@ -1,6 +1,6 @@
 // A run: the log that one seed generates.
-import { chainOf } from "../../src/machine/chain.ts";
-import type { Loose } from "../jobs/support.ts";
+import { chainOf } from "../../src/kernel/machine/chain.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { jobCalls } from "./calls/jobs.ts";
 import { kvCalls } from "./calls/kv.ts";
 import { lockCalls } from "./calls/locks.ts";

@@ -1,10 +1,10 @@
 // Reads the calls and their valibot schemas from the machines' definitions.
 
 import * as v from "valibot";
-import { COMMIT_LEVELS } from "../../src/commit/levels.ts";
-import { chainOf } from "../../src/machine/chain.ts";
-import type { Random } from "../../src/simulator/world/random.ts";
-import type { Loose } from "../jobs/support.ts";
+import { chainOf } from "../../src/kernel/machine/chain.ts";
+import { COMMIT_LEVELS } from "../../src/services/commit/levels.ts";
+import type { Random } from "../../src/testing/simulator/world/random.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { machinesOf, SYSTEM } from "./replica.ts";
 
 export const callKey = (machine: string, version: number, kind: string, name: string) =>

@@ -1,6 +1,6 @@
 // Replicas can agree on a state in which a job waits for something that will never happen. These checks find such
 // states.
-import type { Loose } from "../jobs/support.ts";
+import type { Loose } from "../services/jobs/support.ts";
 import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
 
 /** While an idle worker could take a job, a worker of its queue is woken or a tick is due. */

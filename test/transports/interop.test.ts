@@ -3,7 +3,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { MAX_FRAME_BYTES } from "../../src/protocol/transport.ts";
+import { MAX_FRAME_BYTES } from "../../src/kernel/protocol/transport.ts";
 import { until } from "../harness/until.ts";
 import { getRuntime, type RuntimeName } from "../runtimes.ts";
 import { converse } from "./peer.ts";

@@ -1,9 +1,17 @@
 // The conformance suite's recorder, with listeners that are closed after each test.
-import { listen as startListening } from "../../src/conformance/recorder.ts";
-import type { Connection, ConnectionHandler } from "../../src/protocol/transport.ts";
 
-export { dial, echo, type Listening as Place, pair, pattern, Recorder } from "../../src/conformance/recorder.ts";
-export { assertSameBytes, within } from "../../src/conformance/suite.ts";
+import type { Connection, ConnectionHandler } from "../../src/kernel/protocol/transport.ts";
+import { listen as startListening } from "../../src/testing/conformance/recorder.ts";
+
+export {
+  dial,
+  echo,
+  type Listening as Place,
+  pair,
+  pattern,
+  Recorder,
+} from "../../src/testing/conformance/recorder.ts";
+export { assertSameBytes, within } from "../../src/testing/conformance/suite.ts";
 
 const leftovers: (() => unknown)[] = [];
 

@@ -1,7 +1,7 @@
 // Addresses of the WebSocket transport.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { formatAddress, parseAddress } from "../../transports/websocket-address.ts";
+import { formatAddress, parseAddress } from "../../transports/websocket/address.ts";
 
 test("an address has a host, a port and perhaps a path", () => {
   assert.equal(parseAddress("ws://a:7001"), { isSecure: false, host: "a", port: 7001, path: "/" });

@@ -6,12 +6,12 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { WebSocket, WebSocketServer } from "ws";
 import { connect as connectTo, memoryStorage, startReplica } from "../../mod.ts";
-import { kv } from "../../src/kv/machine.ts";
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
+import { kv } from "../../src/services/kv/machine.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../harness/patient.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
-import { Api } from "../http/api.ts";
+import { Api } from "../hosting/http/api.ts";
 import { afterwards, cleanUp } from "./recorder.ts";
 import { HOUR_MS, holdLongTimers, webSocket } from "./timeouts.ts";
 

@@ -1,7 +1,7 @@
 // The WebSocket transport with a slow or failing resolver.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";
 import { mockDns } from "./mock-dns.ts";

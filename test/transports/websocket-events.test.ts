@@ -7,11 +7,11 @@ import { mount } from "hono/mount";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { memoryStorage, startReplica } from "../../mod.ts";
-import { kv } from "../../src/kv/machine.ts";
-import { locks } from "../../src/locks/machine/machine.ts";
+import { kv } from "../../src/services/kv/machine.ts";
+import { locks } from "../../src/services/locks/machine/machine.ts";
 import { PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
-import { Api } from "../http/api.ts";
+import { Api } from "../hosting/http/api.ts";
 import { afterwards, cleanUp } from "./recorder.ts";
 import { HOUR_MS, holdLongTimers, webSocket } from "./timeouts.ts";
 

@@ -5,7 +5,7 @@ import { type AddressInfo, connect as connectTcp } from "node:net";
 import { connect as connectTls, createServer } from "node:tls";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { ViewstampError } from "../../src/protocol/errors.ts";
+import { ViewstampError } from "../../src/kernel/protocol/errors.ts";
 import type { TlsOptions, WebSocketOptions } from "../../transports/websocket.ts";
 import { rejection } from "../harness/rejection.ts";
 import { until } from "../harness/until.ts";

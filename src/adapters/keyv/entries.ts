@@ -2,12 +2,12 @@
  * Reads and writes values that may still be stored under the key of an older layout.
  * @module
  */
-import { asOneWrite, writesOf } from "../../client/accepting.ts";
-import type { CallsOf } from "../../client/connect.ts";
-import type { CallOptions } from "../../client/contract.ts";
-import type { KvDelete, KvEntry, KvValue, KvVersioned, kv } from "../../kv/machine.ts";
-import { MAX_KEY_LENGTH } from "../../kv/values.ts";
-import { hasCode } from "../../protocol/errors.ts";
+import { asOneWrite, writesOf } from "../../kernel/client/accepting.ts";
+import type { CallsOf } from "../../kernel/client/connect.ts";
+import type { CallOptions } from "../../kernel/client/contract.ts";
+import { hasCode } from "../../kernel/protocol/errors.ts";
+import type { KvDelete, KvEntry, KvValue, KvVersioned, kv } from "../../services/kv/machine.ts";
+import { MAX_KEY_LENGTH } from "../../services/kv/values.ts";
 import { type Throttle, throttleOf } from "./throttle.ts";
 
 type Calls = CallsOf<typeof kv>;

@@ -3,10 +3,10 @@
  * in the client instead of failing with `Overloaded`.
  * @module
  */
-import { isTransient } from "../../client/retry.ts";
-import { hasCode } from "../../protocol/errors.ts";
-import { backoffMs } from "../../util/backoff.ts";
-import { Queue } from "../../util/queue.ts";
+import { isTransient } from "../../kernel/client/retry.ts";
+import { hasCode } from "../../kernel/protocol/errors.ts";
+import { backoffMs } from "../../kernel/util/backoff.ts";
+import { Queue } from "../../kernel/util/queue.ts";
 
 /** A quarter of a client's default `maxOutstanding`, which leaves capacity for the program's other calls. */
 const MAX_RUNNING = 256;

@@ -3,9 +3,9 @@
  * Socket.IO would drop that event.
  * @module
  */
-import type { Timer } from "../../protocol/environment.ts";
-import { systemClock } from "../../time/clock.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+import type { Timer } from "../../kernel/protocol/environment.ts";
+import { systemClock } from "../../kernel/time/clock.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
 import type { Delay, Waits } from "./waits.ts";
 
 /** For each socket. Beyond this, its events go on at once. */

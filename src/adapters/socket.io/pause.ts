@@ -3,8 +3,8 @@
  * Bun's are the exception: they stop every timer.
  * @module
  */
-import type { Timer } from "../../protocol/environment.ts";
-import { systemClock } from "../../time/clock.ts";
+import type { Timer } from "../../kernel/protocol/environment.ts";
+import { systemClock } from "../../kernel/time/clock.ts";
 
 /** Waits for `ms` milliseconds, or for the first of `ends`. No timer stays behind to keep the process alive. */
 export function pause(ms: number, ...ends: Promise<unknown>[]): Promise<unknown> {

@@ -3,10 +3,11 @@
  * Each server therefore keeps an ephemeral key, and a request first waits until every listed server has been heard.
  * @module
  */
-import type { ChannelStore } from "../../channels/types.ts";
-import type { KvDelete, KvPut } from "../../kv/calls.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import { systemClock } from "../../time/clock.ts";
+
+import { ViewstampError } from "../../kernel/protocol/errors.ts";
+import { systemClock } from "../../kernel/time/clock.ts";
+import type { ChannelStore } from "../../services/channels/types.ts";
+import type { KvDelete, KvPut } from "../../services/kv/calls.ts";
 import { pause } from "./pause.ts";
 
 /** As long as Socket.IO waits for responses. */

@@ -3,13 +3,14 @@
  * it throws when too much waits. Each message is numbered, so that receivers drop one that was stored twice.
  * @module
  */
-import { newPublisherId, writeOf } from "../../channels/messages.ts";
-import { Outbox } from "../../channels/outbox.ts";
-import type { ChannelStore } from "../../channels/types.ts";
-import { writesOf } from "../../client/accepting.ts";
-import type { CallOptions } from "../../client/contract.ts";
-import type { KvDelete, KvPut, KvTransacted, KvTransaction } from "../../kv/calls.ts";
-import { hasCode } from "../../protocol/errors.ts";
+
+import { writesOf } from "../../kernel/client/accepting.ts";
+import type { CallOptions } from "../../kernel/client/contract.ts";
+import { hasCode } from "../../kernel/protocol/errors.ts";
+import { newPublisherId, writeOf } from "../../services/channels/messages.ts";
+import { Outbox } from "../../services/channels/outbox.ts";
+import type { ChannelStore } from "../../services/channels/types.ts";
+import type { KvDelete, KvPut, KvTransacted, KvTransaction } from "../../services/kv/calls.ts";
 import { partsOf } from "./parts.ts";
 import { pause } from "./pause.ts";
 

@@ -3,8 +3,8 @@
  * adds its listeners later than it otherwise would.
  * @module
  */
-import { systemClock } from "../../time/clock.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+import { systemClock } from "../../kernel/time/clock.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
 
 /** On a busy server, some wait always begins as another ends. That must not hold events back for long. */
 const MAX_CHAIN = { ms: 10_000, links: 100 };

@@ -5,15 +5,15 @@
 
 import { stat } from "node:fs/promises";
 import { basename, dirname, resolve } from "node:path";
-import { type DownloadedState, downloadState } from "../../client/admin/backup.ts";
-import { type Backup, BackupEncoder, BackupWriter, readBackup } from "../../offline/backup.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import { asStorageError, Corruption, OtherKind } from "../../storage/errors.ts";
-import { fileDisk } from "../../storage/file/disk.ts";
-import { runAsync } from "../../storage/steps.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+import { type DownloadedState, downloadState } from "../../kernel/client/admin/backup.ts";
+import { ViewstampError } from "../../kernel/protocol/errors.ts";
+import { asStorageError, Corruption, OtherKind } from "../../kernel/storage/errors.ts";
+import { fileDisk } from "../../kernel/storage/file/disk.ts";
+import { runAsync } from "../../kernel/storage/steps.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
 import type { ClusterAccess } from "../connection.ts";
 import { UsageError } from "../exit-codes.ts";
+import { type Backup, BackupEncoder, BackupWriter, readBackup } from "../offline/backup.ts";
 
 /** The cluster to copy. `timeoutMs` limits the wait for each chunk. */
 export interface BackupSource extends ClusterAccess {

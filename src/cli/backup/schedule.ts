@@ -7,13 +7,13 @@
 import { createHash } from "node:crypto";
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { sleep } from "../../client/aborts.ts";
-import type { BackupInfo } from "../../offline/backup.ts";
-import { hasCode, ViewstampError } from "../../protocol/errors.ts";
-import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
-import { systemEnvironment } from "../../time/environment.ts";
-import { backoffMs } from "../../util/backoff.ts";
+import { sleep } from "../../kernel/client/aborts.ts";
+import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
+import { MAX_TIMEOUT_MS } from "../../kernel/protocol/option-checks.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
+import { backoffMs } from "../../kernel/util/backoff.ts";
 import { exitCode, exitCodeOf } from "../exit-codes.ts";
+import type { BackupInfo } from "../offline/backup.ts";
 import { type BackupSource, runningState, saveToFile, verifyFile } from "./file.ts";
 import type { BackupStore } from "./store.ts";
 

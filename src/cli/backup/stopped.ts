@@ -5,19 +5,19 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
-import { hasCode, ViewstampError } from "../../protocol/errors.ts";
-import type { ReplicatedMachine } from "../../protocol/machine.ts";
-import { oldestOf } from "../../protocol/machine-versions.ts";
-import type { DurableState } from "../../protocol/storage.ts";
-import { ReplicatedState } from "../../rsm/state/state.ts";
-import type { DiskReader, FileInfo } from "../../storage/disk.ts";
-import { asStorageError } from "../../storage/errors.ts";
-import { examine, hasBegun } from "../../storage/examination.ts";
-import { fileDisk } from "../../storage/file/disk.ts";
-import { readResult } from "../../storage/result-file.ts";
-import { readChunk, type StoredSnapshot } from "../../storage/snapshot-reader.ts";
-import { callAsync, runAsync } from "../../storage/steps.ts";
-import { shellWord } from "../../util/shell-word.ts";
+import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
+import type { ReplicatedMachine } from "../../kernel/protocol/machine.ts";
+import { oldestOf } from "../../kernel/protocol/machine-versions.ts";
+import type { DurableState } from "../../kernel/protocol/storage.ts";
+import { ReplicatedState } from "../../kernel/rsm/state/state.ts";
+import type { DiskReader, FileInfo } from "../../kernel/storage/disk.ts";
+import { asStorageError } from "../../kernel/storage/errors.ts";
+import { examine, hasBegun } from "../../kernel/storage/examination.ts";
+import { fileDisk } from "../../kernel/storage/file/disk.ts";
+import { readResult } from "../../kernel/storage/result-file.ts";
+import { readChunk, type StoredSnapshot } from "../../kernel/storage/snapshot-reader.ts";
+import { callAsync, runAsync } from "../../kernel/storage/steps.ts";
+import { shellWord } from "../../kernel/util/shell-word.ts";
 import type { CopyState } from "./file.ts";
 
 /** @throws {ViewstampError} `StorageFailed`, `WrongMachine`, or `DataInUse` if a node has started meanwhile */

@@ -5,9 +5,9 @@
 
 import { readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { syncBackupDirectory } from "../../offline/backup.ts";
-import { fileDisk } from "../../storage/file/disk.ts";
-import { callAsync } from "../../storage/steps.ts";
+import { fileDisk } from "../../kernel/storage/file/disk.ts";
+import { callAsync } from "../../kernel/storage/steps.ts";
+import { syncBackupDirectory } from "../offline/backup.ts";
 
 export interface BackupStore {
   /** The absolute path or the `s3://` address, without a final slash. */

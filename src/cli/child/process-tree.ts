@@ -5,7 +5,7 @@
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { constants } from "node:os";
-import { unlessThrown } from "../../util/unless-thrown.ts";
+import { unlessThrown } from "../../kernel/util/unless-thrown.ts";
 
 interface Row {
   readonly pid: number;

@@ -3,14 +3,14 @@
  * @module
  */
 
-import { CLIENT_SERVICES } from "../../app/services.ts";
-import type { ClientCore } from "../../client/contract.ts";
-import { startCore } from "../../client/core.ts";
-import { parseJson, toJson } from "../../client/http/json.ts";
-import { sendNeverEarly } from "../../kv/client/never-early.ts";
-import { lowestVersion } from "../../kv/signature.ts";
-import { hasCode, MachineError, ViewstampError } from "../../protocol/errors.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+import type { ClientCore } from "../../kernel/client/contract.ts";
+import { startCore } from "../../kernel/client/core.ts";
+import { parseJson, toJson } from "../../kernel/client/http/json.ts";
+import { hasCode, MachineError, ViewstampError } from "../../kernel/protocol/errors.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
+import { CLIENT_SERVICES } from "../../services/app/services.ts";
+import { sendNeverEarly } from "../../services/kv/client/never-early.ts";
+import { lowestVersion } from "../../services/kv/signature.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
 import type { Command } from "../command.ts";

@@ -3,9 +3,9 @@
  * @module
  */
 
-import { generateSecret } from "../../auth/secrets.ts";
-import { issueCredential } from "../../setup/issue-credential.ts";
-import { readSecrets } from "../../setup/setting-source.ts";
+import { issueCredential } from "../../hosting/setup/issue-credential.ts";
+import { readSecrets } from "../../hosting/setup/setting-source.ts";
+import { generateSecret } from "../../kernel/auth/secrets.ts";
 import { sourceOf } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";

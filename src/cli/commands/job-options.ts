@@ -3,19 +3,19 @@
  * @module
  */
 
-import { parseJson } from "../../client/http/json.ts";
-import { parseDate } from "../../jobs/client/dates.ts";
-import type { AddOptions } from "../../jobs/client/types.ts";
-import type { Debounce, JobFilter, QueueLimits, RunOptions, ScheduleSpec } from "../../jobs/machine/calls.ts";
-import { type LimitKind, QUEUE_LIMITS } from "../../jobs/machine/controls.ts";
+import { parseJson } from "../../kernel/client/http/json.ts";
+import { parseDate } from "../../services/jobs/client/dates.ts";
+import type { AddOptions } from "../../services/jobs/client/types.ts";
+import type { Debounce, JobFilter, QueueLimits, RunOptions, ScheduleSpec } from "../../services/jobs/machine/calls.ts";
+import { type LimitKind, QUEUE_LIMITS } from "../../services/jobs/machine/controls.ts";
 import {
   MAX_ATTEMPTS,
   MAX_DELAY_MS,
   MAX_PRIORITY,
   MAX_TIME_LIMIT_MS,
   MIN_EVERY_MS,
-} from "../../jobs/machine/limits.ts";
-import type { JobOption } from "../../jobs/machine/options.ts";
+} from "../../services/jobs/machine/limits.ts";
+import type { JobOption } from "../../services/jobs/machine/options.ts";
 import type { Arguments } from "../arguments.ts";
 import { UsageError } from "../exit-codes.ts";
 import type { OptionSpecs } from "../option-spec.ts";

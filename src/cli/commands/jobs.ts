@@ -4,13 +4,13 @@
  */
 
 import process from "node:process";
-import { toJson } from "../../client/http/json.ts";
 import { connectJobs, type JobClient, type JobInfo, type QueueInfo } from "../../entry/jobs.ts";
-import { jobsWithoutWorker, previewOf, previewOfField, standingOf } from "../../jobs/client/describing.ts";
-import { BULK_STATES } from "../../jobs/machine/controls.ts";
-import { JOB_STATES, MAX_BATCH, MAX_JSON_BYTES } from "../../jobs/machine/limits.ts";
-import { defined } from "../../jobs/machine/state/rows.ts";
-import { hasCode } from "../../protocol/errors.ts";
+import { toJson } from "../../kernel/client/http/json.ts";
+import { hasCode } from "../../kernel/protocol/errors.ts";
+import { jobsWithoutWorker, previewOf, previewOfField, standingOf } from "../../services/jobs/client/describing.ts";
+import { BULK_STATES } from "../../services/jobs/machine/controls.ts";
+import { JOB_STATES, MAX_BATCH, MAX_JSON_BYTES } from "../../services/jobs/machine/limits.ts";
+import { defined } from "../../services/jobs/machine/state/rows.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

@@ -3,10 +3,10 @@
  * @module
  */
 import { connect } from "../../entry/client.ts";
-import { entriesOf } from "../../kv/client/entries.ts";
-import { type KvEntry, type KvValue, kv, MAX_VALUE_BYTES } from "../../kv/machine.ts";
-import { MAX_TTL_MS } from "../../kv/values.ts";
-import { unlessThrown } from "../../util/unless-thrown.ts";
+import { unlessThrown } from "../../kernel/util/unless-thrown.ts";
+import { entriesOf } from "../../services/kv/client/entries.ts";
+import { type KvEntry, type KvValue, kv, MAX_VALUE_BYTES } from "../../services/kv/machine.ts";
+import { MAX_TTL_MS } from "../../services/kv/values.ts";
 import type { Arguments } from "../arguments.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

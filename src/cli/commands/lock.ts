@@ -4,9 +4,9 @@
  */
 
 import type { AcquiredLocks, ClusterLocks, GroupOptions } from "../../entry/locks.ts";
-import { describeLocks } from "../../locks/client/errors.ts";
-import { skipDelayAtLimit, stolenNameOf } from "../../locks/client/held-locks.ts";
-import { hasCode, ViewstampError } from "../../protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
+import { describeLocks } from "../../services/locks/client/errors.ts";
+import { skipDelayAtLimit, stolenNameOf } from "../../services/locks/client/held-locks.ts";
 import type { Arguments } from "../arguments.ts";
 import { runChild } from "../child/run.ts";
 import type { Command } from "../command.ts";

@@ -5,16 +5,16 @@
 
 import { readdir, stat } from "node:fs/promises";
 import { resolve } from "node:path";
-import { type PieceVisitor, type Verification, verify } from "../../offline/verification.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import { asStorageError } from "../../storage/errors.ts";
-import { leftByRecovery } from "../../storage/file/advice.ts";
-import { fileDisk } from "../../storage/file/disk.ts";
-import { holderOf } from "../../storage/file/lock.ts";
-import { runAsync } from "../../storage/steps.ts";
+import { ViewstampError } from "../../kernel/protocol/errors.ts";
+import { asStorageError } from "../../kernel/storage/errors.ts";
+import { leftByRecovery } from "../../kernel/storage/file/advice.ts";
+import { fileDisk } from "../../kernel/storage/file/disk.ts";
+import { holderOf } from "../../kernel/storage/file/lock.ts";
+import { runAsync } from "../../kernel/storage/steps.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
+import { type PieceVisitor, type Verification, verify } from "../offline/verification.ts";
 import { JsonList } from "../output/json-list.ts";
 import { dumpLines, dumpObjects } from "../output/log-dump.ts";
 import { blockLine, blockObject, verificationLines } from "../output/log-report.ts";

@@ -2,10 +2,10 @@
  * `viewstamp members`: lists the nodes of a cluster, or changes its membership.
  * @module
  */
-import { changeMembership, type MembershipChange } from "../../client/admin/admin.ts";
-import type { NodeStatus } from "../../protocol/client-messages.ts";
-import { ViewstampError } from "../../protocol/errors.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+import { changeMembership, type MembershipChange } from "../../kernel/client/admin/admin.ts";
+import type { NodeStatus } from "../../kernel/protocol/client-messages.ts";
+import { ViewstampError } from "../../kernel/protocol/errors.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { type ClusterLocks, connectLocks } from "../../entry/locks.ts";
-import { quoted } from "../../locks/client/errors.ts";
-import { MAX_ONCE_TTL_MS } from "../../locks/machine/messages.ts";
+import { quoted } from "../../services/locks/client/errors.ts";
+import { MAX_ONCE_TTL_MS } from "../../services/locks/machine/messages.ts";
 import type { Arguments } from "../arguments.ts";
 import { runChild } from "../child/run.ts";
 import type { Command } from "../command.ts";

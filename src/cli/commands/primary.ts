@@ -2,8 +2,8 @@
  * `viewstamp primary`: makes another member the primary.
  * @module
  */
-import { movePrimary } from "../../client/admin/admin.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+import { movePrimary } from "../../kernel/client/admin/admin.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { accessOf, checkedId, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

@@ -1,16 +1,16 @@
 import { dirname, resolve, sep } from "node:path";
-import { hideFromGit } from "../../host/directory.ts";
-import { NO_ADDRESS, SINGLE_ID } from "../../host/placement.ts";
-import { type Backup, readBackupChunk } from "../../offline/backup.ts";
-import { clusterFromBackup, type NewCluster, type SavedState } from "../../offline/new-cluster.ts";
-import type { Member } from "../../protocol/view.ts";
-import type { DiskReader } from "../../storage/disk.ts";
-import { fileDisk } from "../../storage/file/disk.ts";
+import { hideFromGit } from "../../hosting/host/directory.ts";
+import { NO_ADDRESS, SINGLE_ID } from "../../hosting/host/placement.ts";
+import type { Member } from "../../kernel/protocol/view.ts";
+import type { DiskReader } from "../../kernel/storage/disk.ts";
+import { fileDisk } from "../../kernel/storage/file/disk.ts";
 import type { Arguments } from "../arguments.ts";
 import { namedNodesOf } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";
 import { checkSkip, createDirectories, emptyDirectory, newClusterId, newIncarnation, skipSince } from "../new-data.ts";
+import { type Backup, readBackupChunk } from "../offline/backup.ts";
+import { clusterFromBackup, type NewCluster, type SavedState } from "../offline/new-cluster.ts";
 import { viewstampText } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
 

@@ -6,12 +6,11 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, sep } from "node:path";
-import { withSystem } from "../../gateway/assembly.ts";
-import { replicated } from "../../machine/replicated.ts";
-import type { Backup } from "../../offline/backup.ts";
-import { withoutSystem } from "../../protocol/machine-versions.ts";
-import { CORE_DEFAULTS } from "../../protocol/options.ts";
-import { Corruption } from "../../storage/errors.ts";
+import { replicated } from "../../kernel/machine/replicated.ts";
+import { withoutSystem } from "../../kernel/protocol/machine-versions.ts";
+import { CORE_DEFAULTS } from "../../kernel/protocol/options.ts";
+import { Corruption } from "../../kernel/storage/errors.ts";
+import { withSystem } from "../../services/gateway/assembly.ts";
 import type { Arguments } from "../arguments.ts";
 import { compressionText } from "../backup/compression.ts";
 import { type CopyState, runningState, saveToFile, saveToStream, sizeOf, verifyFile } from "../backup/file.ts";
@@ -23,6 +22,7 @@ import { accessOf, clientOptions, clusterOption, dataOption, timeoutOf, timeoutO
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
+import type { Backup } from "../offline/backup.ts";
 import { viewstampText } from "../output/log-report.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { existingDirectory } from "./log.ts";

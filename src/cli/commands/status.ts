@@ -3,9 +3,9 @@
  * @module
  */
 
-import type { ClusterReport } from "../../app/cluster-report.ts";
-import { sleep } from "../../client/aborts.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+import { sleep } from "../../kernel/client/aborts.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
+import type { ClusterReport } from "../../services/app/cluster-report.ts";
 import type { Arguments } from "../arguments.ts";
 import { type AskedCluster, askWithRelay } from "../ask-cluster.ts";
 import { type Command, jsonOption } from "../command.ts";

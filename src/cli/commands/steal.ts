@@ -3,8 +3,8 @@
  * @module
  */
 import { connectLocks } from "../../entry/locks.ts";
-import type { LockClient } from "../../locks/client/client.ts";
-import type { LockInfo } from "../../locks/client/types.ts";
+import type { LockClient } from "../../services/locks/client/client.ts";
+import type { LockInfo } from "../../services/locks/client/types.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";

@@ -2,11 +2,12 @@
  * `viewstamp tables [MACHINE.TABLE]`: lists the tables of users' machines, or the rows of one.
  * @module
  */
-import { CLIENT_SERVICES } from "../../app/services.ts";
-import { type Ask, listTables, readRows } from "../../client/admin/tables.ts";
-import { startCore } from "../../client/core.ts";
-import type { TableInfo } from "../../machine/table-listing.ts";
-import { systemEnvironment } from "../../time/environment.ts";
+
+import { type Ask, listTables, readRows } from "../../kernel/client/admin/tables.ts";
+import { startCore } from "../../kernel/client/core.ts";
+import type { TableInfo } from "../../kernel/machine/table-listing.ts";
+import { systemEnvironment } from "../../kernel/time/environment.ts";
+import { CLIENT_SERVICES } from "../../services/app/services.ts";
 import type { Arguments } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";

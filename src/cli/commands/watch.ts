@@ -3,9 +3,9 @@
  * @module
  */
 import { connect } from "../../entry/client.ts";
-import type { KvWatchBatch } from "../../kv/client/watch.ts";
-import { type KvChange, type KvValue, kv } from "../../kv/machine.ts";
-import type { ViewstampError } from "../../protocol/errors.ts";
+import type { ViewstampError } from "../../kernel/protocol/errors.ts";
+import type { KvWatchBatch } from "../../services/kv/client/watch.ts";
+import { type KvChange, type KvValue, kv } from "../../services/kv/machine.ts";
 import type { Command } from "../command.ts";
 import { accessOf, clientOptions, timeoutOf, timeoutOption } from "../connection.ts";
 import { exitCode } from "../exit-codes.ts";

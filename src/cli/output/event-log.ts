@@ -3,9 +3,9 @@
  * @module
  */
 
-import { versionsText } from "../../protocol/machine-versions.ts";
-import type { NodeId } from "../../protocol/view.ts";
-import type { ReplicaEvent } from "../../replica/contract.ts";
+import { versionsText } from "../../kernel/protocol/machine-versions.ts";
+import type { NodeId } from "../../kernel/protocol/view.ts";
+import type { ReplicaEvent } from "../../kernel/replica/contract.ts";
 import type { Style, Terminal } from "./terminal.ts";
 
 /** One line of `serve --json`. Nodes appear as their ids. */

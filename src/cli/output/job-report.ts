@@ -2,11 +2,12 @@
  * One job and its timeline, as `viewstamp jobs show` prints them.
  * @module
  */
-import { previewOf, standingOf, type TimelineRow, timelineOf } from "../../jobs/client/describing.ts";
-import type { JobInfo, JobRef } from "../../jobs/machine/calls.ts";
-import { MAX_DATE } from "../../jobs/machine/limits.ts";
-import { isFinished } from "../../jobs/machine/state/rows.ts";
-import { duration } from "../../util/duration.ts";
+
+import { duration } from "../../kernel/util/duration.ts";
+import { previewOf, standingOf, type TimelineRow, timelineOf } from "../../services/jobs/client/describing.ts";
+import type { JobInfo, JobRef } from "../../services/jobs/machine/calls.ts";
+import { MAX_DATE } from "../../services/jobs/machine/limits.ts";
+import { isFinished } from "../../services/jobs/machine/state/rows.ts";
 import { columns } from "./table.ts";
 
 const MAX_VALUE_LENGTH = 500;

@@ -3,14 +3,14 @@
  * @module
  */
 import { inspect } from "node:util";
-import { tryDecodeCall } from "../../machine/interceptor.ts";
-import type { Piece } from "../../offline/survey.ts";
-import type { Ballot } from "../../protocol/ballot.ts";
-import type { Entry } from "../../protocol/entry.ts";
-import type { MachineVersion } from "../../protocol/machine.ts";
-import type { View } from "../../protocol/view.ts";
-import { NOTE_NAME } from "../../storage/names.ts";
-import type { LogRecord } from "../../storage/records.ts";
+import { tryDecodeCall } from "../../kernel/machine/interceptor.ts";
+import type { Ballot } from "../../kernel/protocol/ballot.ts";
+import type { Entry } from "../../kernel/protocol/entry.ts";
+import type { MachineVersion } from "../../kernel/protocol/machine.ts";
+import type { View } from "../../kernel/protocol/view.ts";
+import { NOTE_NAME } from "../../kernel/storage/names.ts";
+import type { LogRecord } from "../../kernel/storage/records.ts";
+import type { Piece } from "../offline/survey.ts";
 import { viewstampText } from "./log-report.ts";
 
 /** A line for each record, and one for each entry of an append. */

@@ -3,10 +3,10 @@
  * @module
  */
 
-import type { Piece } from "../../offline/survey.ts";
-import type { FileReport, Summary, Verification } from "../../offline/verification.ts";
-import type { Viewstamp } from "../../protocol/view.ts";
-import { shellWord } from "../../util/shell-word.ts";
+import type { Viewstamp } from "../../kernel/protocol/view.ts";
+import { shellWord } from "../../kernel/util/shell-word.ts";
+import type { Piece } from "../offline/survey.ts";
+import type { FileReport, Summary, Verification } from "../offline/verification.ts";
 import { columns } from "./table.ts";
 import type { Style } from "./terminal.ts";
 

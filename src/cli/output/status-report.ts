@@ -3,6 +3,10 @@
  * @module
  */
 
+import type { NodeStatus } from "../../kernel/protocol/client-messages.ts";
+import type { Gauge } from "../../kernel/protocol/machine.ts";
+import { sizeText } from "../../kernel/protocol/memory-uses.ts";
+import type { NodeId } from "../../kernel/protocol/view.ts";
 import {
   ACCESS_DENIED,
   type ClusterReport,
@@ -15,12 +19,8 @@ import {
   repairs,
   slowText,
   whyNoView,
-} from "../../app/cluster-report.ts";
-import { largestUseText, THRESHOLDS } from "../../gateway/use-texts.ts";
-import type { NodeStatus } from "../../protocol/client-messages.ts";
-import type { Gauge } from "../../protocol/machine.ts";
-import { sizeText } from "../../protocol/memory-uses.ts";
-import type { NodeId } from "../../protocol/view.ts";
+} from "../../services/app/cluster-report.ts";
+import { largestUseText, THRESHOLDS } from "../../services/gateway/use-texts.ts";
 import { columns } from "./table.ts";
 import type { Style } from "./terminal.ts";
 

@@ -2,7 +2,7 @@
  * Rows as text in columns.
  * @module
  */
-import { printable } from "../../util/printable.ts";
+import { printable } from "../../kernel/util/printable.ts";
 
 /** Two spaces between columns, none at the ends of lines. Cells must not contain colours. */
 export function columns(cells: readonly (readonly string[])[], indent = ""): string[] {

@@ -2,7 +2,7 @@
  * The outcome of `status --verify`.
  * @module
  */
-import type { Digest } from "../../protocol/client-messages.ts";
+import type { Digest } from "../../kernel/protocol/client-messages.ts";
 import type { Style } from "./terminal.ts";
 
 /** A node's digest, or why there is none. */

@@ -17,8 +17,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { freePorts } from "../../harness/ports.ts";
 import { within } from "../../harness/within.ts";
-import { startPostgres } from "../../locks/recipes/postgres.ts";
 import { Project } from "../../package/project.ts";
+import { startPostgres } from "../../services/locks/recipes/postgres.ts";
 import { quantile } from "../rates.ts";
 import { bundle, printTable, startServer, startViewstamp } from "../servers.ts";
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { isTransient } from "../../../src/client/retry.ts";
+import { isTransient } from "../../../src/kernel/client/retry.ts";
 
 export async function retried<Result>(call: () => Promise<Result>): Promise<Result> {
   for (; ; await sleep(100)) {

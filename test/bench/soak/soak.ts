@@ -10,8 +10,8 @@ import { open } from "../../../src/entry/app.ts";
 import { Child } from "../../harness/child.ts";
 import { PATIENT_CLIENT } from "../../harness/patient.ts";
 import { within } from "../../harness/within.ts";
-import { IDS, startNodes } from "../../jobs/processes.ts";
 import { getRuntime, root } from "../../runtimes.ts";
+import { IDS, startNodes } from "../../services/jobs/processes.ts";
 import { retried } from "./retried.ts";
 
 export interface SoakOptions {

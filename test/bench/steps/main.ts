@@ -17,9 +17,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { buildRelease, RELEASE_NAMES } from "../../compat/release.ts";
 import { freePorts } from "../../harness/ports.ts";
-import { startPostgres } from "../../locks/recipes/postgres.ts";
 import { Project } from "../../package/project.ts";
 import { root } from "../../runtimes.ts";
+import { startPostgres } from "../../services/locks/recipes/postgres.ts";
 import { quantile } from "../rates.ts";
 import { newDirectory, printTable, startServer, startViewstamp, stopServers } from "../servers.ts";
 

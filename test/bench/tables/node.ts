@@ -1,6 +1,6 @@
 // A node of million-rows.ts, with default options. It prints its events and its pauses.
 import { startReplica } from "../../../mod.ts";
-import { fileStorage } from "../../../src/storage/file.ts";
+import { fileStorage } from "../../../src/kernel/storage/file.ts";
 import { PauseProbe } from "../../harness/pause-probe.ts";
 import { bank, upgradedBank } from "./bank.ts";
 

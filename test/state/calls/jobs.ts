@@ -1,7 +1,8 @@
 // The calls of the jobs machine.
-import { positionAt } from "../../../src/jobs/machine/stream-calls.ts";
-import { encodeValue } from "../../../src/protocol/codec/values.ts";
-import type { Loose } from "../../jobs/support.ts";
+
+import { encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
+import { positionAt } from "../../../src/services/jobs/machine/stream-calls.ts";
+import type { Loose } from "../../services/jobs/support.ts";
 import type { Actions, Generator } from "../generator.ts";
 import { JOBS } from "../replica.ts";
 

@@ -1,5 +1,5 @@
 // The calls of `locks`.
-import type { Loose } from "../../jobs/support.ts";
+import type { Loose } from "../../services/jobs/support.ts";
 import type { Actions, Generator } from "../generator.ts";
 
 /** The machine keeps long names in maps of their own. */

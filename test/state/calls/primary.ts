@@ -1,7 +1,8 @@
 // The entries that a primary appends by itself: ticks, shortages, the ends of sessions, and upgrades.
-import { JOB_LEVELS } from "../../../src/jobs/machine/levels.ts";
-import { KV_LEVELS } from "../../../src/kv/levels.ts";
-import { FEATURE_LEVELS } from "../../../src/protocol/machine-versions.ts";
+
+import { FEATURE_LEVELS } from "../../../src/kernel/protocol/machine-versions.ts";
+import { JOB_LEVELS } from "../../../src/services/jobs/machine/levels.ts";
+import { KV_LEVELS } from "../../../src/services/kv/levels.ts";
 import type { Actions, Generator } from "../generator.ts";
 import { JOBS, SYSTEM } from "../replica.ts";
 

@@ -1,6 +1,6 @@
 // The calls of the system machine: commits across the other machines, and the HTTP gateway in front of them.
-import { COMMIT_LEVELS } from "../../../src/commit/levels.ts";
-import type { Loose } from "../../jobs/support.ts";
+import { COMMIT_LEVELS } from "../../../src/services/commit/levels.ts";
+import type { Loose } from "../../services/jobs/support.ts";
 import type { Actions, Generator } from "../generator.ts";
 import { SYSTEM } from "../replica.ts";
 

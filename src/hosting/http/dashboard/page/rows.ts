@@ -1,0 +1,49 @@
+/**
+ * Pages through the rows of one table of a machine.
+ * @module
+ */
+import { useState } from "preact/hooks";
+import type { RowText } from "../../../../kernel/client/admin/tables.ts";
+import { call, usePoll } from "./api-client.ts";
+import { bytes, formattedJson } from "./format.ts";
+import { badge, el, elWith, userBlock, userText, type View } from "./html.ts";
+import { optionalText } from "./jobs/common.ts";
+import { inColumns, type RowCells } from "./row-cells.ts";
+import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
+
+export function TableRows(names: { readonly machine: string; readonly table: string }): View {
+  const [from, searchBox] = useSearchBox("From key");
+  const [opened, open] = useState<string | undefined>(undefined);
+  const paging = usePaging<string>("rows", from);
+  const search = { ...names, from, after: paging.cursor };
+  const polled = usePoll("listing", search, () => call("rows", search));
+  const keyCell = ({ key }: RowText): View =>
+    expander(key, key === opened, () => open(key === opened ? undefined : key));
+  const detailOf = ({ key, row }: RowText): View => key === opened && row && userBlock(formattedJson(row) ?? row);
+  const restCell = ({ row, rest }: RowCells): View => (row ? optionalText(rest) : badge("plain", "too large to show"));
+  const show = (page: readonly RowText[]): View => {
+    const { names: fields, rows } = inColumns(page);
+    const hasRest = rows.some(({ row, rest }) => row === undefined || rest !== undefined);
+    const columns: Column<RowCells>[] = [
+      { label: "Key", style: ".mono.name", width: "30%", cell: keyCell },
+      ...fields.map((label) => ({
+        label,
+        style: ".mono",
+        cell: (row: RowCells) => optionalText(row.cells.get(label)),
+      })),
+      ...(hasRest ? [{ label: fields.length === 0 ? "Row" : "Rest of the row", style: ".mono", cell: restCell }] : []),
+      { label: "Size", style: ".number", width: "6.5rem", cell: (row) => bytes(row.bytes) },
+    ];
+    return table(columns, rows, ({ key }) => key, detailOf);
+  };
+  const path = [
+    elWith("a", { href: "#machines" }, "All machines"),
+    el("b", userText(`${names.machine}.${names.table}`)),
+  ];
+  const empty = from === "" ? "The table is empty." : "No row has this key or a later one.";
+  return el(
+    "section.panel",
+    el("div.toolbar", el("div.breadcrumbs", path), searchBox),
+    listing(polled, paging, { noun: "row", empty }, show),
+  );
+}

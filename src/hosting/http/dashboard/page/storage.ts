@@ -1,0 +1,23 @@
+/**
+ * What the browser's tab keeps across a reload. If storage is forbidden or full, it lasts only until then.
+ * @module
+ */
+import { unlessThrown } from "../../../../kernel/util/unless-thrown.ts";
+
+/** The page's own path, which has a prefix if the node's address has one. */
+export const BASE: string = location.pathname.replace(/\/$/, "");
+
+type Item = "credential" | "drafts" | "places" | "user";
+
+export function stored(item: Item): string | undefined {
+  return unlessThrown(() => sessionStorage.getItem(`viewstamp ${item} ${BASE}`)) ?? undefined;
+}
+
+/** `undefined` removes the item. So does a text that does not fit, or a reload would bring back an older one. */
+export function store(item: Item, text: string | undefined): void {
+  const key = `viewstamp ${item} ${BASE}`;
+  unlessThrown(() => {
+    sessionStorage.removeItem(key);
+    if (text !== undefined) sessionStorage.setItem(key, text);
+  });
+}

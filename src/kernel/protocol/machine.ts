@@ -1,0 +1,284 @@
+/**
+ * What the core needs of a replicated state machine. `src/kernel/machine` makes one from a definition. Everything is
+ * synchronous, total and deterministic: bytes in, bytes out.
+ * @module
+ */
+
+import type { CallAccess, ReadScope } from "./access.ts";
+import type { Gauge } from "./gauge.ts";
+import type { MachineMemory } from "./machine-memory.ts";
+import type { QuotaPolicy } from "./quota.ts";
+import type { SessionId } from "./session.ts";
+import type { UptimeReading } from "./uptime.ts";
+import type { Viewstamp } from "./view.ts";
+
+/** What a machine may know when it executes an entry. */
+export interface EntryContext {
+  /** Replicated time in milliseconds: the same on every replica, never going back, not a wall clock. */
+  readonly now: number;
+  readonly viewstamp: Viewstamp;
+  /** The date is `now` plus this. `undefined` until the log has a first offset. */
+  readonly calendarOffset?: number | undefined;
+  /** Stands in for a missing `calendarOffset`, but only in `Date.now()`. */
+  readonly guessedOffset?: number | undefined;
+  /** Called with each item that a user's machine adds through its outbox. No reply shows those, yet replicas must agree on them. */
+  readonly onEffect?: (encoded: Uint8Array) => void;
+  /** Called with a digest of what a user's handler has written, for the same reason. */
+  readonly onWrite?: (digest: number) => void;
+  /** Applies to a user's command. A built-in machine is not asked. */
+  readonly replyCheck?: ReplyCheck;
+}
+
+export interface ReplyCheck {
+  /** May replace the reply with a failure, which rolls the command back. */
+  readonly checked: (reply: Uint8Array) => Uint8Array;
+  /** The reply of a machine that cannot roll back, and therefore does not run the command. */
+  readonly cannotUndo: Uint8Array;
+}
+
+/** What a `tick` entry tells the machines. Only `due` runs their handlers. */
+export type Tick =
+  /** A deadline has passed. The machines in `except` are left out. */
+  | { readonly kind: "due"; readonly except?: readonly string[] }
+  | { readonly kind: "calendar"; readonly offset: number }
+  /** The primary's best guess at the calendar's first offset, while the clocks disagree. */
+  | { readonly kind: "guess"; readonly offset: number }
+  /**
+   * A reading of the primary's clocks, and the further time that `now` has failed to count. `unprovedMs` is the time
+   * beyond that which only the agreed date shows.
+   */
+  | {
+      readonly kind: "uptime";
+      readonly uptime: UptimeReading | undefined;
+      readonly downtimeMs: number;
+      readonly unprovedMs?: number;
+    }
+  /** For this long, no client was served. */
+  | { readonly kind: "pause"; readonly pausedMs: number }
+  /** What `Admitter.takeTick` has proposed. */
+  | { readonly kind: "quota"; readonly body: object };
+
+/** The driver's timer for the machines' code. Its times show in no state, and in no reply to a command. */
+export interface Stopwatch {
+  /** Grows by the time of each run. */
+  readonly spentMs: number;
+  /** `name` is that of a command, query or hook. */
+  time<Result>(machine: string, work: MachineWork, run: () => Result, name?: string): Result;
+}
+
+export type MachineWork = "command" | "query" | "tick" | "sessionEnded" | "snapshot" | "restore" | "migrate" | "hook";
+
+/** A message from the machine to a session. */
+export interface Notice {
+  readonly session: SessionId;
+  readonly body: Uint8Array;
+}
+
+/** The result of a command. */
+export interface Applied {
+  /** The encoded reply: a value, or an error as a value. */
+  readonly reply: Uint8Array;
+  readonly notices: readonly Notice[];
+  /** What the machine threw, if the reply is `MachineFailed`. */
+  readonly thrown?: Exception | undefined;
+}
+
+/** What a handler threw. The text differs between engines, so it must never enter the replicated state. */
+export interface Exception {
+  readonly name: string;
+  readonly message: string;
+}
+
+/** The name and version of one machine. */
+export interface MachineVersion {
+  /** The machine's name. */
+  readonly name: string;
+  /** From 1. */
+  readonly version: number;
+}
+
+/** The versions of one machine that a build supports, oldest first. */
+export interface SupportedVersions {
+  readonly name: string;
+  readonly versions: readonly number[];
+}
+
+export type { Gauge };
+
+/** Each table's name, as `MACHINE.FIELD`, and the digest of its rows. An empty table has 0. */
+export type TableDigests = readonly (readonly [name: string, digest: number])[];
+
+/** No chunk of a snapshot is larger than this, in bytes. */
+export const MAX_CHUNK_BYTES: number = 64 * 1024;
+
+/** Rebuilds the state from a snapshot's chunks. Nothing changes until `finish`. */
+export interface Restoration {
+  /** @throws if the bytes are not a chunk of this machine's snapshot */
+  chunk(bytes: Uint8Array): void;
+  /** Replaces the state. @throws if chunks are missing */
+  finish(): void;
+}
+
+/** A restoration that can validate the new state before it replaces the old one. */
+export interface CheckedRestoration extends Restoration {
+  /**
+   * Changes nothing.
+   * @throws if chunks are missing or do not form a valid state
+   */
+  check(): void;
+}
+
+/** Turns the chunks of a snapshot into one digest for each machine. */
+export interface MachineDigester {
+  /** @throws if the bytes are not a chunk of a snapshot */
+  chunk(bytes: Uint8Array): void;
+  finish(): readonly { readonly name: string; readonly digest: number }[];
+}
+
+/** The recent changes, from which watchers catch up. They are not replicated state, so no snapshot holds them. */
+export interface WatchHistory {
+  /** Encodes the newest changes through a log index. `undefined` if there are none. */
+  save(through: number): Uint8Array | undefined;
+  /** Takes what `save` gave for the snapshot from which the state has just been restored. */
+  recall(saved: Uint8Array): void;
+}
+
+/** Changes and saves the state. Only `ReplicatedState` calls it, in the order of the log. */
+export interface MachineExecution {
+  /** Resets to the empty state of these versions, where a log begins. The caller has checked `canRun`. */
+  begin(versions: readonly MachineVersion[]): void;
+  /**
+   * Migrates machines to newer versions and starts added ones. If any fails, nothing changes and the result is `false`.
+   * Never throws. The caller has checked `canRun`.
+   */
+  upgrade(to: readonly MachineVersion[], context?: EntryContext): boolean;
+  /** Never throws: a refusal or failure is an encoded reply. */
+  apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied;
+  /** Releases what the session held. `isLost` means that it expired instead of being closed. */
+  endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
+  tick(context: EntryContext, tick: Tick): readonly Notice[];
+  /**
+   * Never throws, changes nothing. Without `scope` the caller may read everything. `onTimeRead` is called if the query
+   * reads `now`.
+   */
+  query(
+    query: Uint8Array,
+    now: number,
+    scope?: ReadScope,
+    onThrown?: (thrown: Exception) => void,
+    onTimeRead?: () => void,
+    calendarOffset?: number,
+    guessedOffset?: number,
+  ): Uint8Array;
+  /** A digest of the users' machines, for states that `init` and `migrate` have built. Reads each plain state whole. */
+  stateDigest(): number | undefined;
+  /**
+   * The state as chunks of about 64 KiB at most. The iterator yields the state as of this call, even while the state
+   * changes. It holds no resources once it is drained or returned.
+   */
+  snapshot(): Iterator<Uint8Array>;
+  restore(): CheckedRestoration;
+}
+
+/** What runs and what could run, for upgrades, handshakes and the start. */
+export interface MachineBuild {
+  /** The machine versions that run now, sorted by name. */
+  readonly versions: readonly MachineVersion[];
+  /** The versions that this build supports, sorted by name. A snapshot, `begin` and `upgrade` choose among them. */
+  readonly supported: readonly SupportedVersions[];
+  /** Besides the system machine, those to which a later release of viewstamp may add a version. */
+  readonly releasedMachines: readonly string[];
+  /** The machines that this build runs if its cluster does, but never adds to a cluster itself. */
+  readonly passive: readonly string[];
+  /** The versions in this build that declare `calendar: true`, whether they run or not. */
+  readonly calendarVersions: readonly MachineVersion[];
+  /**
+   * Tries to migrate a copy of the state to the newest supported versions, and returns whether that worked. Each step
+   * yields the bytes that it processed. Entries may be executed between steps, but an upgrade or a restore ends the dry
+   * run. Never throws.
+   */
+  dryRunMigration(): Iterator<number, boolean>;
+}
+
+/** What a node asks before it appends a command. */
+export interface MachineIntake {
+  /** What a call needs under the running version and every later one. Never throws, changes nothing. */
+  access(kind: "command" | "query", body: Uint8Array): CallAccess;
+  /** Why a command must not be appended: its schema is asynchronous for this input. Never throws, changes nothing. */
+  refusal(command: Uint8Array): string | undefined;
+  /** Whether the command's replication may wait a moment for other commands. Never throws, changes nothing. */
+  canWait(command: Uint8Array): boolean;
+  /**
+   * For a command whose limit per session is checked before the append: how many more items the session could hold
+   * after it, negative if it would exceed the limit. No command adds more items than it has bytes. Never throws,
+   * changes nothing.
+   */
+  freeInSession(command: Uint8Array, session: SessionId): number | undefined;
+  readonly memory: MachineMemory;
+  readonly quotaPolicy: QuotaPolicy;
+}
+
+/** What the primary asks in order to bring time into the log. */
+export interface MachineClocks {
+  /** The replicated time at which the machine wants a tick, or `undefined`. */
+  nextDeadline(calendarOffset?: number): number | undefined;
+  /** Whether this build has a user's machine whose handlers get the cluster's date from `Date.now()`. */
+  readonly replacesClock: boolean;
+  /** Whether a running machine has TTLs that count downtime, and every member can execute the ticks for that. */
+  readonly countsDowntime: boolean;
+  /** Likewise for TTLs that count an outage by the agreed date. */
+  readonly countsOutages: boolean;
+  /** The machines whose `tick` has thrown and is not due again at `now`. Empty while ticks cannot leave any out. */
+  backingOff(now: number, calendarOffset?: number): readonly string[];
+}
+
+/** What keeps subscribers, watchers and waiting sessions up to date. */
+export interface MachineUpdates {
+  /**
+   * The names of a machine's data that commands, ticks and ended sessions have changed after a log index, or
+   * `undefined` if anything may have changed. Never throws, changes nothing.
+   */
+  changedNames(machine: string, after: number): readonly string[] | undefined;
+  /** That of the present state, if a running machine has one. */
+  readonly history: WatchHistory | undefined;
+  /**
+   * The session's outstanding notifications. They are derived from the state, so they can be sent again after a
+   * failover.
+   */
+  outstanding(session: SessionId): readonly Uint8Array[];
+}
+
+/** For the checks that all replicas compute the same results. */
+export interface MachineResults {
+  /**
+   * The log index of the last command that a user's machine executed here, or 0. `undefined` without such a machine.
+   */
+  readonly lastUserCommand: number | undefined;
+  tableDigests(): TableDigests;
+  digester(): MachineDigester;
+  /**
+   * A sentence, with its leading full stop, about a fault of a released version that explains other results. Empty if
+   * none applies.
+   */
+  knownFault(): string;
+}
+
+/** For `status` and the warnings of a node. */
+export interface MachineMonitoring {
+  /** Describes a hook, such as `tick`, that threw when it was last called. */
+  problem(): string | undefined;
+  /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
+  gauges(now?: number, calendarOffset?: number): readonly Gauge[];
+  timeWith(stopwatch: Stopwatch): void;
+}
+
+/** A machine for every caller but `ReplicatedState`: nothing here changes the state. */
+export interface ObservedMachine
+  extends MachineBuild,
+    MachineIntake,
+    MachineClocks,
+    MachineUpdates,
+    MachineResults,
+    MachineMonitoring {}
+
+export interface ReplicatedMachine extends MachineExecution, ObservedMachine {}

@@ -1,0 +1,138 @@
+/**
+ * The client's side of `app.commit` and `job.commit`.
+ * @module
+ */
+
+import type { CallOptions, ClientCore, CommandOptions } from "../../kernel/client/contract.ts";
+import { checkCallOptions } from "../../kernel/client/options.ts";
+import { decodeCall, encodeCall } from "../../kernel/protocol/calls.ts";
+import { hasCode, MachineError, ViewstampError } from "../../kernel/protocol/errors.ts";
+import { SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";
+import { checkOption } from "../../kernel/protocol/option-checks.ts";
+import { addInputOf } from "../jobs/client/adding.ts";
+import { checkFields } from "../jobs/client/argument-checks.ts";
+import type { Commit, Committed } from "../jobs/client/commit-types.ts";
+import type { Finishing, OrderedCalls } from "../jobs/client/connection.ts";
+import { copyOf } from "../jobs/client/contents.ts";
+import { Upload, uploading } from "../jobs/client/parts.ts";
+import { isLarge } from "../jobs/client/values.ts";
+import { sentWrites } from "../kv/client/sent.ts";
+import type { Use } from "../locks/client/claim.ts";
+import type { Holding } from "../locks/machine/carrier.ts";
+import { COMMIT_CALL, COMMIT_FIELDS, type CommitInput, errorOf, fenced, notHeld } from "./calls.ts";
+
+export async function commit(
+  core: ClientCore,
+  request: Commit,
+  options: CallOptions = {},
+  attempt?: Finishing,
+  calls?: OrderedCalls,
+): Promise<Committed> {
+  checkFields(request, COMMIT_FIELDS, "commit");
+  checkCallOptions(options);
+  const { holding: locks = [], checks, writes, jobs = [], release = false } = request;
+  checkOption(Array.isArray(locks) && locks.every(isUse), "holding", "a list of locks from request or acquire", locks);
+  checkOption(Array.isArray(jobs) && jobs.every(isObject), "jobs", "a list of { queue, data }", jobs);
+  checkOption(typeof release === "boolean", "release", "true or false", release);
+  options.signal?.throwIfAborted();
+  const added = jobs.map(({ queue, data, ...job }) => addInputOf(queue, data, job));
+
+  const uses = [...locks] as Use[];
+  const own = attempt?.session ?? core.session?.id;
+  const holding = uses.map((use) => holdingOf(use, release && use.claim.session === own));
+  const session = attempt?.session ?? holding.find((one) => one.session === own)?.session;
+  const input: CommitInput = { holding, checks, writes: sentWrites(writes), jobs: added, outcome: attempt?.outcome };
+  let committed: Committed;
+  try {
+    const bound = (left: CallOptions): CommandOptions => (session === undefined ? left : { ...left, session });
+    const send = (sent: unknown, left: CallOptions): Promise<unknown> =>
+      core.execute(SYSTEM_MACHINE, COMMIT_CALL, sent, bound(left));
+    if (isLarge(input.outcome?.result) || added.some(({ data }) => isLarge(data)))
+      committed = (await commitLarge(core, input, bound(options), calls)) as Committed;
+    else if (calls === undefined || added.length === 0) {
+      calls?.flush();
+      committed = (await send(input, options)) as Committed;
+    } else {
+      // The jobs must not overtake earlier adds. The input is copied, because the caller may change it while the commit
+      // waits.
+      const body = encodeCall(SYSTEM_MACHINE, COMMIT_CALL, input).slice();
+      const queues = added.map(({ queue }) => queue);
+      committed = (await calls.call(
+        options,
+        (left) => send(decodeCall(body).input, left),
+        body.length,
+        queues,
+      )) as Committed;
+    }
+  } catch (error) {
+    if (error instanceof MachineError) throw errorOf(error);
+    if (error instanceof ViewstampError && !error.outcomeUnknown)
+      throw session !== undefined && hasCode(error, "SessionExpired")
+        ? fenced("the holder's session has ended")
+        : error;
+    // The cluster may have released the locks, so the caller must not go on relying on them.
+    if (release) for (const use of uses) void use.letGo();
+    throw error;
+  }
+  if (!release || !committed.done) return committed;
+  for (const [index, use] of uses.entries()) if (holding[index]?.release) use.claim.keeper.releasedByCommit(use);
+  // The commit is done, whatever becomes of the releases that it could not include.
+  const separate = uses.flatMap((use) => use.letGo() ?? []);
+  if (separate.length > 0) await Promise.allSettled(separate);
+  return committed;
+}
+
+/** The input is copied, because the caller may change it while the parts travel. */
+function commitLarge(
+  core: ClientCore,
+  given: CommitInput,
+  options: CommandOptions,
+  calls?: OrderedCalls,
+): Promise<unknown> {
+  const { jobs = [], outcome, ...rest } = copyOf(given);
+  const queues = jobs.map(({ queue }) => queue);
+  const send = (left: CommandOptions): Promise<unknown> =>
+    uploading(new Upload(core, outcome === undefined ? "data" : "work", left), async (upload) => {
+      const staged = [];
+      for (const job of jobs) staged.push(await upload.stage(job.queue, job, "data"));
+      const input = {
+        ...rest,
+        jobs: staged,
+        outcome: outcome && (await upload.stage(outcome.queue, outcome, "result")),
+      };
+      return core.execute(SYSTEM_MACHINE, COMMIT_CALL, input, upload.options);
+    });
+  if (calls === undefined) return send(options);
+  const bytes = jobs.reduce((sum, { data }) => sum + (isLarge(data) ? data.encoded.length : 0), 0);
+  const { session, ...own } = options;
+  return calls.call(
+    own,
+    (left) => calls.reserving(queues, () => send(session ? { ...left, session } : left)),
+    bytes,
+    queues,
+  );
+}
+
+/**
+ * The cluster cannot tell the uses of a cached grant apart. So the lock leaves the cache: otherwise its next use could
+ * begin, and read, while this commit is still on its way.
+ */
+function holdingOf(use: Use, wantsRelease: boolean): Holding {
+  use.checkExpiry();
+  if (use.isOver) throw notHeld(use.name);
+  use.claim.keeper.uncache(use.claim);
+  const { name, session, uses, settled } = use.claim;
+  // Until a settlement has arrived, the grant at the cluster may stand for other uses too.
+  return { name, session, token: use.token, release: wantsRelease && uses.length === 1 && settled === undefined };
+}
+
+/**
+ * Not `instanceof`, which would add the lock client to every bundle, and miss the locks of another copy of the package.
+ */
+function isUse(lock: unknown): boolean {
+  return typeof (lock as Use | null)?.claim?.keeper?.uncache === "function";
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === "object" && value !== null;
+}

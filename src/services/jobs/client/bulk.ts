@@ -1,0 +1,85 @@
+/**
+ * Retries, cancels or deletes the jobs of a state, one batch after the other.
+ * @module
+ */
+import { hasCode } from "../../../kernel/protocol/errors.ts";
+import { printable } from "../../../kernel/util/printable.ts";
+import type { JobCounts, JobFilter, JobState } from "../machine/calls.ts";
+import type { MatchingReply } from "../machine/control-calls.ts";
+import { MAX_BATCH } from "../machine/limits.ts";
+
+/** Sends one command or query of the jobs machine, with the caller's options. */
+export type Send = (name: string, input: unknown) => Promise<unknown>;
+
+type Selection = JobFilter & { readonly queue: string; readonly state: JobState };
+
+const BATCHES = { retryAll: "retryMatching", cancelAll: "cancelMatching", prune: "pruneBatch" } as const;
+
+/** Changes the jobs that are selected when it begins, unless they leave the state first. Returns how many. */
+export async function changeAll(send: Send, command: keyof typeof BATCHES, selection: Selection): Promise<number> {
+  const { changed, skipped } = await changeSelected(send, command, selection);
+  if (skipped > 0) warnOfSkipped(selection, skipped);
+  return changed;
+}
+
+type Change = (...call: Parameters<typeof changeAll>) => Promise<Omit<MatchingReply, "next">>;
+
+/** Like `changeAll`, for a caller that itself reports the jobs that a retry has skipped. */
+export const changeSelected: Change = async (send, command, selection) => {
+  const total = await changeInBatches(send, command, selection).catch((error: unknown) => {
+    if (hasCode(error, "WrongMachine") && !isFiltered(selection)) return changeByCount(send, command, selection);
+    throw error;
+  });
+  if (command !== "retryAll" || total.skipped === 0) return { ...total, skipped: 0 };
+  // A job may have been retried with its parent, or by another client. A failed count must not fail the call.
+  return { ...total, skipped: Math.min(total.skipped, await countOf(send, selection).catch(() => Infinity)) };
+};
+
+const changeInBatches: Change = async (send, command, selection) => {
+  // With a limit the call needs version 7. Version 6 would go on to cancel every job that its cancels unblock.
+  const input = isFiltered(selection) || command === "prune" ? selection : { ...selection, limit: MAX_BATCH };
+  // These states are sorted by a date that can be brought forward, which moves a job behind the cursor.
+  const mayMiss = selection.state === "delayed" || selection.state === "blocked";
+  const total = { changed: 0, skipped: 0 };
+  let after: string | undefined;
+  let changedBeforePass = -1;
+  do {
+    const reply = (await send(BATCHES[command], { ...input, after })) as MatchingReply;
+    total.changed += reply.changed;
+    total.skipped += reply.skipped;
+    if (reply.next === undefined && mayMiss && total.changed > changedBeforePass) {
+      changedBeforePass = total.changed;
+      after = after?.replace(/^\d+:\d+/, "0:0");
+    } else after = reply.next;
+  } while (after !== undefined);
+  return total;
+};
+
+/** For version 6. Jobs may enter the state as fast as they leave it, so this stops at the number that it found. */
+const changeByCount: Change = async (send, command, selection) => {
+  const found = await countOf(send, selection);
+  let changed = 0;
+  // The command is sent even for no job, so that a state which it does not take is refused.
+  do {
+    const limit = Math.min(MAX_BATCH, found - changed || 1);
+    const more = (await send(command, command === "prune" ? selection : { ...selection, limit })) as number;
+    if (more === 0) break;
+    changed += more;
+  } while (changed < found);
+  return { changed, skipped: Math.max(0, found - changed) };
+};
+
+async function countOf(send: Send, { queue, state }: Selection): Promise<number> {
+  return ((await send("counts", queue)) as JobCounts)[state];
+}
+
+function warnOfSkipped({ queue, state }: Selection, left: number): void {
+  console.warn(
+    `viewstamp: ${left} ${state} ${left === 1 ? "job remains" : "jobs remain"} in queue ${printable(JSON.stringify(queue))}. ` +
+      'retryAll skips sagas that could repeat a step, their children, and jobs without data. Use "retry" on each or its parent',
+  );
+}
+
+export function isFiltered({ group, key }: JobFilter): boolean {
+  return group !== undefined || key !== undefined;
+}

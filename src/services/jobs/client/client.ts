@@ -1,0 +1,804 @@
+/**
+ * The client of `viewstamp/jobs`, built on the typed client of its machine.
+ * @module
+ */
+
+import { accepted, asOneWrite, isAccepted } from "../../../kernel/client/accepting.ts";
+import { typedClient } from "../../../kernel/client/connect.ts";
+import type {
+  CallOptions,
+  ClientCore,
+  LiveOptions,
+  QueryOptions,
+  SessionChange,
+} from "../../../kernel/client/contract.ts";
+import { expiredError } from "../../../kernel/client/errors.ts";
+import { DEFAULT_GRACE_MS, sendLastWrites, writesLeftMs } from "../../../kernel/client/last-writes.ts";
+import { LIVE_OPTION_NAMES } from "../../../kernel/client/live.ts";
+import { type ClientTuning, numbersOf } from "../../../kernel/client/options.ts";
+import { checkInput } from "../../../kernel/machine/input.ts";
+import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
+import {
+  checkNumber,
+  checkOption,
+  checkSignal,
+  checkWhole,
+  MAX_TIMEOUT_MS,
+} from "../../../kernel/protocol/option-checks.ts";
+import { currentScopes } from "../../common/scopes.ts";
+import { type CallName, JOB_CALLS } from "../machine/call-table.ts";
+import type {
+  Added,
+  FinishedState,
+  JobCounts,
+  JobFilter,
+  JobInfo,
+  JobPage,
+  JobRef,
+  JobState,
+  JobsNotice,
+  ListOptions,
+  QueueInfo,
+  QueueLimits,
+  ScheduleInfo,
+  StreamEvent,
+  WorkerInfo,
+} from "../machine/calls.ts";
+import type { StepResult } from "../machine/control-calls.ts";
+import { QUEUE_LIMITS } from "../machine/controls.ts";
+import {
+  MAX_CONCURRENCY,
+  MAX_HOST_LENGTH,
+  MAX_ID_LENGTH,
+  MAX_NAME_LENGTH,
+  MAX_REPLY_BYTES,
+  MAX_TIME_LIMIT_MS,
+} from "../machine/limits.ts";
+import { JOB_OPTIONS, SCHEDULE_FIELDS } from "../machine/options.ts";
+import { JOBS_SIGNATURE } from "../machine/signature.ts";
+import type { StreamPage } from "../machine/stream-calls.ts";
+import { addMany } from "./add-many.ts";
+import { additionOf } from "./adding.ts";
+import { checkArgument, checkFields, explained } from "./argument-checks.ts";
+import type { Send } from "./bulk.ts";
+import { CallQueue } from "./call-queue.ts";
+import type { Committed, EndsHandler } from "./commit-types.ts";
+import { type CommitFunction, type JobsConnection, wholeBytesOf } from "./connection.ts";
+import { copyOf, isContainer } from "./contents.ts";
+import { declarationOf, declareSchedule, type ScheduleEntry, setSchedules } from "./declaring.ts";
+import { newDownloads } from "./downloads.ts";
+import { eventsResponse } from "./event-source.ts";
+import { HandlerScheduler } from "./handler-scheduler.ts";
+import { runMethod } from "./managing.ts";
+import { askWhole } from "./parts.ts";
+import { readStream } from "./reading.ts";
+import { Results } from "./results.ts";
+import type { JobSteps } from "./shutdown.ts";
+import { isTry } from "./steps/delivery.ts";
+import { checkErrorClasses } from "./steps/stored-errors.ts";
+import { eventsOf } from "./stream-events.ts";
+import type { AddOptions, PauseOptions, QueueName, ResultOf, ScheduleOptions, UntypedQueues } from "./types.ts";
+import { captureAny, isLarge, revive } from "./values.ts";
+import { watchJob } from "./watching.ts";
+import type { DurableJob, Job, JobWorker, WorkOptions } from "./work-types.ts";
+import { Worker, type WorkerSetup } from "./worker.ts";
+
+const CALL_OPTIONS = ["signal", "timeoutMs"];
+const ADD_OPTIONS = [...JOB_OPTIONS, ...CALL_OPTIONS];
+const SENDING_OPTIONS = { command: CALL_OPTIONS, query: ["consistency", ...CALL_OPTIONS] };
+const LIMIT_NAMES = QUEUE_LIMITS.map(([name]) => name);
+/** The assumed limit, until the first session reports the cluster's own. */
+const DEFAULT_BATCH_BYTES = 128 * 1024;
+
+/** The options that the core was given, and what only the entry point knows. */
+export interface JobClientSetup extends ClientTuning {
+  readonly host?: string | undefined;
+  readonly keyPrefix?: string;
+  readonly replaysSteps?: boolean;
+  /** Replaces the core's `close`, if other clients share the core. */
+  readonly close?: () => Promise<void>;
+  readonly shutdown?: { stopJobs: () => JobSteps };
+  /** Called for each new worker. The function that it returns is called when that worker begins to close. */
+  readonly onWork?: ((queue: string, handler: unknown) => () => void) | undefined;
+}
+
+/** The jobs whose handlers take a concurrency slot in one of the client's workers. */
+export let runningJobs: <Queues extends object, Returns extends object>(jobs: JobClient<Queues, Returns>) => Job[];
+
+/** The `commit` that keeps its order with the calls of this client. */
+export let commitOf: (jobs: JobClient) => JobsConnection["commit"];
+
+/**
+ * Adds, runs and manages jobs. `connectJobs` creates one. `Queues` maps each queue's name to the type of its data, and
+ * `Returns` to what its handlers return.
+ */
+export class JobClient<Queues extends object = UntypedQueues, Returns extends object = Record<never, never>> {
+  readonly #connection: JobsConnection;
+  readonly #client: JobsConnection["client"];
+  readonly #closed: AbortController = new AbortController();
+  readonly #results: Results;
+  readonly #workers: Map<number, Worker> = new Map();
+  readonly #calls: CallQueue;
+  readonly #onWork: JobClientSetup["onWork"];
+  readonly #sharesCore: boolean;
+  #workerCount = 0;
+  #isClosing = false;
+
+  static {
+    commitOf = (jobs) => jobs.#connection.commit;
+    runningJobs = (jobs) =>
+      [...jobs.#workers.values()].flatMap(({ slotHolders }) => [...slotHolders].map(({ job }) => job));
+  }
+
+  /** For `connectJobs` and `open`. The core must not have opened a session yet. */
+  constructor(core: ClientCore, commit: CommitFunction, setup: JobClientSetup = {}) {
+    const client = typedClient(core, JOBS_SIGNATURE, setup.close) as JobsConnection["client"];
+    const { timeoutMs, closeMs, maxOutstanding } = numbersOf(setup);
+    this.#client = client;
+    this.#onWork = setup.onWork;
+    this.#sharesCore = setup.close !== undefined;
+    if (setup.shutdown !== undefined) setup.shutdown.stopJobs = () => this.#stop();
+    const send = (name: string) => (input: unknown, options?: CallOptions) =>
+      core.execute(JOBS_SIGNATURE.name, name, input, options) as Promise<never>;
+    this.#connection = {
+      core,
+      client,
+      unchecked: {
+        add: send("add"),
+        addMany: send("addMany"),
+        work: send("work"),
+        journal: send("journal"),
+        stream: send("stream"),
+        follow: send("follow"),
+      },
+      timers: core.environment,
+      scheduler: new HandlerScheduler(core.environment, () => core.session),
+      host: (setup.host || "unknown").slice(0, MAX_HOST_LENGTH),
+      keyPrefix: setup.keyPrefix ?? "",
+      replaysSteps: setup.replaysSteps ?? false,
+      timeoutMs,
+      closeMs,
+      closed: this.#closed.signal,
+
+      commit: (request, options, attempt) => commit(core, request, options, attempt, this.#calls),
+      download: newDownloads(() => this.#connection),
+      flushAdds: () => this.#calls.flush(),
+      batchBytes: DEFAULT_BATCH_BYTES,
+    };
+    // The other half is for the workers, and for the clients that share the core.
+    this.#calls = new CallQueue(this.#connection, Math.ceil(maxOutstanding / 2), (queue) => {
+      for (const worker of this.#workers.values()) if (worker.queue === queue && worker.expectJob()) return;
+    });
+    this.#results = new Results(this.#connection, this.#calls);
+    core.holds?.addSource(() => [...this.#workers.values()].some(({ slotHolders }) => slotHolders.size > 0));
+    client.onNotice((notice) => this.#onNotice(notice));
+    client.onSession((change) => this.#onSession(change));
+  }
+
+  /**
+   * Adds a job. Once this resolves the job is never lost: it ends as done, failed or cancelled.
+   * @example
+   * ```ts
+   * await app.jobs.add("mail", { to: "ada" }, { id: "welcome/ada", delayMs: 60_000, attempts: 5 });
+   * ```
+   * @throws {ViewstampError} `InvalidInput`, `QuotaExceeded`; after `Timeout` or `SessionExpired` the job may have been
+   * added
+   */
+  async add<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    data: Queues[Queue],
+    options: AddOptions = {},
+  ): Promise<Added> {
+    checkFields(options, ADD_OPTIONS, "add");
+    const { signal, timeoutMs } = options;
+    const addition = additionOf(data, options, wholeBytesOf(this.#connection));
+    try {
+      checkInput(JOBS_SIGNATURE, "command", "add", { queue, ...addition.job });
+    } catch (error) {
+      throw explained(error, "add", [queue, options]);
+    }
+    return this.#calls.add(queue, addition, { signal, timeoutMs } as CallOptions);
+  }
+
+  /**
+   * Adds any number of jobs in order, and returns what `add` would for each. If one is invalid, none is added. They are
+   * sent in parts, each with its own `timeoutMs`. If a part fails, the error's `data.added` has the answers for the
+   * parts before it.
+   * @example
+   * ```ts
+   * await app.jobs.addMany("mail", [{ data: "ada" }, { data: "grace", delayMs: 60_000 }]);
+   * ```
+   * @throws {ViewstampError} what `add` throws
+   */
+  async addMany<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    jobs: readonly ({ readonly data: Queues[Queue] } & Omit<AddOptions, keyof CallOptions>)[],
+    options: CallOptions = {},
+  ): Promise<Added[]> {
+    checkFields(options, CALL_OPTIONS, "addMany");
+    return addMany(this.#connection, this.#calls, queue, jobs, { ...options });
+  }
+
+  /**
+   * Sends a message to a job, which keeps it for `waitFor`. Returns false if the job has finished, or has had a message
+   * of this name, so the call is safe to repeat.
+   * @example
+   * ```ts
+   * await app.jobs.send("orders", "order/42", "approved", { by: "ada" });
+   * ```
+   * @throws {ViewstampError} `JobNotFound`, `InvalidInput`, `QuotaExceeded`
+   */
+  async send(
+    queue: QueueName<Queues>,
+    id: string,
+    name: string,
+    value?: unknown,
+    options?: CallOptions,
+  ): Promise<boolean> {
+    const { bytes, ...message } = captureAny(value, "the message", wholeBytesOf(this.#connection));
+    const own = copyOf(options);
+    const input = { queue, id, name, ...message };
+    if (isLarge(message.value)) checkInput(JOBS_SIGNATURE, "command", "send", input);
+    const send = (): Promise<boolean> =>
+      isLarge(message.value)
+        ? this.#calls.upload(own, { queue, bytes, use: "work" }, async (upload) =>
+            this.#client.send(await upload.stage(queue, input, "value"), upload.options),
+          )
+        : this.#calls.call(own, (left) => this.#client.send(input, left), bytes, [queue]);
+    const sender = currentScopes().findLast(isTry)?.attempt;
+    try {
+      return await send();
+    } catch (error) {
+      // The receiver may be a child of the sender that still waits for free quota, so we add it now and send again.
+      if (hasCode(error, "JobNotFound") && (await sender?.addChildNow({ queue, id }))) return send();
+      throw error;
+    }
+  }
+
+  /**
+   * Changes a queue's limits and retry policy for the whole cluster, and returns them all.
+   * @example
+   * ```ts
+   * await app.jobs.configure("mail", { concurrency: 20, rate: { limit: 100, perMs: 1000 } });
+   * ```
+   */
+  async configure(queue: QueueName<Queues>, limits: QueueLimits, options?: CallOptions): Promise<QueueLimits> {
+    checkFields(limits, LIMIT_NAMES, "configure");
+    return this.#run("configure", queue, copyOf(limits), options);
+  }
+
+  /**
+   * Starts no further attempts in a queue, or in one `group` of it, until `resume`. Returns false if it was paused
+   * already.
+   * @example
+   * ```ts
+   * await app.jobs.pause("mail");
+   * ```
+   */
+  pause(queue: QueueName<Queues>, options: PauseOptions = {}): Promise<boolean> {
+    return this.#run("pause", queue, options);
+  }
+
+  /**
+   * Undoes `pause`. Returns false if the queue or the `group` was not paused. A queue and its groups resume apart.
+   * @example
+   * ```ts
+   * await app.jobs.resume("mail");
+   * ```
+   */
+  resume(queue: QueueName<Queues>, options: PauseOptions = {}): Promise<boolean> {
+    return this.#run("resume", queue, options);
+  }
+
+  /** The names of a queue's paused groups. */
+  pausedGroups(queue: QueueName<Queues>, options?: QueryOptions): Promise<string[]> {
+    return this.#run("pausedGroups", queue, options);
+  }
+
+  /**
+   * The workers of a queue, each with its `host` and its number of `running` jobs.
+   * @example
+   * ```ts
+   * for (const { host, running } of await app.jobs.workers("mail")) console.log(host, running);
+   * ```
+   */
+  workers(queue: QueueName<Queues>, options?: QueryOptions): Promise<WorkerInfo[]> {
+    return this.#run("workers", queue, options);
+  }
+
+  /**
+   * Starts a worker, which runs `handler` for the jobs of a queue and fires the queue's schedules. It continues after
+   * an outage. A handler may run more than once for a job.
+   * @example
+   * ```ts
+   * app.jobs.work("ping", async ({ data, signal }) => (await fetch(`${data}`, { signal })).status, { concurrency: 8 });
+   * ```
+   * @throws {ViewstampError} `InvalidOptions`, `Closed`
+   */
+  work<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    handler: (
+      job: DurableJob<Queues[Queue], Queues, Returns, ResultOf<Returns, Queue>>,
+    ) => ResultOf<Returns, Queue> | PromiseLike<ResultOf<Returns, Queue> | (Committed & EndsHandler<true>)>,
+    options: WorkOptions<Queues[Queue], ResultOf<Returns, Queue>> = {},
+  ): JobWorker {
+    checkQueue(queue);
+    checkArgument(typeof handler === "function", "handler", "a function", handler, "work");
+    checkFields(options, ["concurrency", "timeLimitMs", "onError", "onDone", "errors"], "work");
+    const { concurrency = 1, timeLimitMs, onError, onDone, errors = [] } = options;
+    checkErrorClasses(errors);
+    if (timeLimitMs !== undefined) checkNumber("timeLimitMs", timeLimitMs, 1, MAX_TIME_LIMIT_MS);
+    checkWhole("concurrency", concurrency, 1, MAX_CONCURRENCY);
+    checkOption(onError === undefined || typeof onError === "function", "onError", "a function", onError);
+    checkOption(onDone === undefined || typeof onDone === "function", "onDone", "a function", onDone);
+    if (this.#isClosing) throw closedError("client");
+    const number = ++this.#workerCount;
+    const setup = {
+      queue,
+      number,
+      handler,
+      concurrency,
+      timeLimitMs,
+      onError,
+      onDone,
+      errors,
+    } as unknown as WorkerSetup;
+    const worker = new Worker(this.#connection, setup);
+    this.#workers.set(number, worker);
+    void worker.ended.then(() => worker.keptKeys.freed).then(() => this.#workers.delete(number));
+    const onClose = this.#onWork?.(queue, handler);
+    const close = async (options?: unknown): Promise<void> => {
+      onClose?.();
+      await worker.drain(graceOf(options) ?? Infinity);
+      await worker.stop(closedError("worker"));
+    };
+    return { close, [Symbol.asyncDispose]: close };
+  }
+
+  /**
+   * Waits for a job's outcome, and resolves to what its handler returned. Without a `timeoutMs` or a `signal` it waits
+   * as long as the job takes, also through outages.
+   * @example
+   * ```ts
+   * const { id } = await app.jobs.add("ping", "https://example.com");
+   * const status = await app.jobs.result("ping", id, { timeoutMs: 30_000 });
+   * ```
+   * @throws {ViewstampError} `JobFailed` after the last attempt, `JobCancelled`, `JobNotFound`, `JobDataDropped`,
+   * `Timeout`
+   */
+  async result<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    id: string,
+    options: CallOptions = {},
+  ): Promise<ResultOf<Returns, Queue>> {
+    checkQueue(queue);
+    // Ids are sent in batches, and an invalid one would fail the others.
+    const isId = typeof id === "string" && id.length > 0 && id.length <= MAX_ID_LENGTH;
+    checkArgument(isId, "id", `a string of 1 to ${MAX_ID_LENGTH} characters`, id, "result");
+    checkFields(options, CALL_OPTIONS, "result");
+    checkSignal(options.signal);
+    if ((options.timeoutMs ?? Infinity) !== Infinity) checkNumber("timeoutMs", options.timeoutMs, 1, MAX_TIMEOUT_MS);
+    return this.#results.wait({ queue, id }, options) as Promise<ResultOf<Returns, Queue>>;
+  }
+
+  /**
+   * Declares a schedule, or changes the one of this name. Every instance may declare it at every start. Each slot gives
+   * one job, provided that the queue has a worker. Without a `timeoutMs` or a `signal` the call waits through an
+   * outage.
+   * @example
+   * ```ts
+   * await app.jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
+   * ```
+   * @throws {ViewstampError} `InvalidOptions`, `InvalidInput`, `Forbidden`, `QuotaExceeded`
+   */
+  async schedule(
+    name: string,
+    schedule: ScheduleOptions<Queues>,
+    options: CallOptions = {},
+  ): Promise<{ readonly nextAt: number }> {
+    checkFields(schedule, SCHEDULE_FIELDS, "schedule");
+    checkFields(options, CALL_OPTIONS, "the third argument of schedule");
+    const declaration = declarationOf(name, schedule, "schedule");
+    return asOneWrite(this.#connection.core.writes, options, async (own) => ({
+      nextAt: await declareSchedule(this.#connection, this.#calls, declaration, own),
+    }));
+  }
+
+  /**
+   * Declares a queue's schedules by name, deletes the others that it made, and returns their names. If an entry is
+   * invalid, or another queue has its name, nothing changes. The call is not atomic, and waits through an outage as
+   * `schedule` does.
+   * @example
+   * ```ts
+   * await app.jobs.setSchedules("digest", { weekly: { cron: "0 8 * * MON", timeZone: "UTC" } });
+   * ```
+   * @throws {ViewstampError} what `schedule` throws
+   */
+  async setSchedules<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    schedules: Readonly<Record<string, ScheduleEntry<Queues[Queue]>>>,
+    options: CallOptions = {},
+  ): Promise<string[]> {
+    checkQueue(queue);
+    checkFields(options, CALL_OPTIONS, "the third argument of setSchedules");
+    const list = (limited: CallOptions): Promise<ScheduleInfo[]> => this.schedules(limited);
+    return asOneWrite(this.#connection.core.writes, options, (own) =>
+      setSchedules(this.#connection, this.#calls, list, { queue, schedules }, own),
+    );
+  }
+
+  /**
+   * Adds a job of a schedule now, and leaves its slots as they are. Returns `undefined` if there is no such schedule.
+   */
+  runSchedule(name: string, options?: CallOptions): Promise<Added | undefined> {
+    return this.#run("runSchedule", name, options);
+  }
+
+  /**
+   * Deletes a schedule, and returns whether there was one. The jobs that it has added stay.
+   * @example
+   * ```ts
+   * await app.jobs.unschedule("digest");
+   * ```
+   */
+  unschedule(name: string, options?: CallOptions): Promise<boolean> {
+    return this.#run("unschedule", name, options);
+  }
+
+  /** The schedules of the queues that the caller may read. */
+  async schedules(options?: QueryOptions): Promise<ScheduleInfo[]> {
+    return (await this.#run<ScheduleInfo[]>("schedules", options)).map(revived);
+  }
+
+  /** The queues that the caller may read. A queue exists while it has a job, a worker or a schedule. */
+  queues(options?: QueryOptions): Promise<QueueInfo[]> {
+    return this.#run("queues", options);
+  }
+
+  /**
+   * A job, or `undefined` if it was never added or is no longer retained.
+   * @example
+   * ```ts
+   * const job = await app.jobs.get("mail", "welcome/ada");
+   * console.log(job?.state, job?.error);
+   * ```
+   */
+  get<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    id: string,
+    options?: QueryOptions,
+  ): Promise<JobInfo<Queues[Queue], ResultOf<Returns, Queue>> | undefined> {
+    return this.#run<JobInfo | undefined>("get", queue, id, options).then((job) => job && revived(job)) as never;
+  }
+
+  /**
+   * The whole result of a step or child, or a message that `waitFor` has received. It is `undefined` until the call has
+   * ended well. A done job may drop its results of more than 512 bytes.
+   * @example
+   * ```ts
+   * const draft = await app.jobs.stepResult("mail", "welcome/ada", "draft");
+   * ```
+   * @throws {ViewstampError} `JobNotFound`, `JobDataDropped`
+   */
+  async stepResult<Value = unknown>(
+    queue: QueueName<Queues>,
+    id: string,
+    name: string,
+    options?: QueryOptions,
+  ): Promise<Value | undefined> {
+    const result = await this.#run<StepResult | undefined>("stepResult", queue, id, name, options);
+    for (const { values, buffers } of result?.stream?.batches ?? []) revive(values, buffers);
+    return revive(result?.value as Value | undefined, result?.buffers);
+  }
+
+  /**
+   * Yields a job now and after its changes, and ends once it has yielded the finished job. It may skip a short-lived
+   * state, and leaves out `heldBy`.
+   * @example
+   * ```ts
+   * for await (const { state, progress } of app.jobs.watch("mail", "welcome/ada")) console.log(state, progress);
+   * ```
+   * @throws {ViewstampError} `JobNotFound`
+   */
+  watch<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    id: string,
+    options: LiveOptions = {},
+  ): AsyncGenerator<JobInfo<Queues[Queue], ResultOf<Returns, Queue>>, void, undefined> {
+    checkFields(options, LIVE_OPTION_NAMES, "watch");
+    checkInput(JOBS_SIGNATURE, "query", "watch", { queue, id });
+    this.#calls.flush();
+    return watchJob(this.#connection.core, { queue, id }, options, revived) as never;
+  }
+
+  /**
+   * Yields what a job streams with `job.stream`, from its start or `after` the position of an event, and ends with the
+   * job. A reader that applies every event ends with exactly the values of the recorded stream steps.
+   * @example
+   * ```ts
+   * const tokens: unknown[] = [];
+   * for await (const { keep, values } of app.jobs.read("mail", "welcome/ada")) {
+   *   tokens.length = keep;
+   *   for (const value of values) tokens.push(value);
+   * }
+   * ```
+   * @throws {ViewstampError} `JobNotFound`, `JobDataDropped`, or `Closed` if the client closes before the job's end
+   */
+  read<Value = unknown>(
+    queue: QueueName<Queues>,
+    id: string,
+    options: LiveOptions & { readonly after?: string | undefined } = {},
+  ): AsyncGenerator<StreamEvent<Value>, void, undefined> {
+    checkFields(options, ["after", ...LIVE_OPTION_NAMES], "read");
+    const { after, ...live } = options;
+    checkInput(JOBS_SIGNATURE, "query", "read", { queue, id, after });
+    this.#calls.flush();
+    return readStream(this.#connection.core, { queue, id, after }, live, (events) => events, "rejects") as never;
+  }
+
+  /**
+   * Answers a request with the events of `read`, as server-sent events. An `EventSource` resumes where it was cut off,
+   * and stops after the job's end. A job that is not found gives status 404, and one without its stream 409.
+   * @example
+   * ```ts
+   * const respond = (request: Request) => app.jobs.events("mail", "welcome/ada", request);
+   * ```
+   */
+  async events(queue: QueueName<Queues>, id: string, request: Request): Promise<Response> {
+    const isRequest = typeof request?.headers?.get === "function" && request.signal !== undefined;
+    checkArgument(isRequest, "request", "a web Request", request, "events");
+    const poll = async (after: string | undefined): Promise<StreamEvent[]> =>
+      eventsOf(
+        (await this.#calls.ask({}, (left) => this.#client.read({ queue, id, after }, left), [queue])) as StreamPage,
+      );
+    const follow = (after: string | undefined, signal: AbortSignal): AsyncIterable<StreamEvent> =>
+      readStream(this.#connection.core, { queue, id, after }, { signal }, (events) => events);
+    return eventsResponse(request, { poll, follow }, this.#connection.timers);
+  }
+
+  /**
+   * A page of a queue's jobs. A job that changes its state between two pages may be in both or in neither.
+   * @example
+   * ```ts
+   * const { jobs, next } = await app.jobs.list("mail", { state: "failed", tags: ["user:ada"], limit: 20 });
+   * ```
+   */
+  async list<Queue extends QueueName<Queues>>(
+    queue: Queue,
+    options: ListOptions & QueryOptions = {},
+  ): Promise<JobPage<Queues[Queue], ResultOf<Returns, Queue>>> {
+    const page = await this.#run<JobPage>("list", queue, copyOf(options));
+    return { ...page, jobs: page.jobs.map(revived) } as never;
+  }
+
+  /**
+   * The number of a queue's jobs in each state.
+   * @example
+   * ```ts
+   * const { waiting, failed } = await app.jobs.counts("mail");
+   * ```
+   */
+  counts(queue: QueueName<Queues>, options?: QueryOptions): Promise<JobCounts> {
+    return this.#run("counts", queue, options);
+  }
+
+  /**
+   * Gives a failed or cancelled job a new set of attempts. Returns false for any other job, and for a cancelled job
+   * whose handler is still running. `failedSteps` also runs the steps again whose errors the handler has caught. A job
+   * that was undone starts afresh; if undos are left, only those run.
+   * @example
+   * ```ts
+   * await app.jobs.retry("mail", "welcome/ada");
+   * ```
+   * @throws {ViewstampError} `JobDataDropped` if the cluster has dropped the job's data to free memory
+   */
+  async retry(
+    queue: QueueName<Queues>,
+    id: string,
+    options?: CallOptions & { readonly failedSteps?: boolean | undefined },
+  ): Promise<boolean> {
+    checkSwitch(options, "failedSteps");
+    return this.#run("retry", queue, id, options);
+  }
+
+  /**
+   * Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for any other
+   * job, and for one that is being undone. With `undo: false` the job ends at once, and no further undo runs.
+   * @example
+   * ```ts
+   * await app.jobs.cancel("mail", "welcome/ada");
+   * ```
+   */
+  async cancel(
+    queue: QueueName<Queues>,
+    id: string,
+    options?: CallOptions & { readonly undo?: boolean | undefined },
+  ): Promise<boolean> {
+    checkSwitch(options, "undo");
+    return this.#run("cancel", queue, id, options);
+  }
+
+  /**
+   * Moves the next run of a job, or the next try of its steps, to a date or to `delayMs` from now. Returns false if the
+   * job is missing, running or finished, or is suspended only in sleeps and other waits.
+   * @example
+   * ```ts
+   * await app.jobs.reschedule("mail", "welcome/ada", { delayMs: 3_600_000 });
+   * ```
+   * @throws {ViewstampError} `InvalidInput` unless exactly one of `at` and `delayMs` is given
+   */
+  reschedule(
+    queue: QueueName<Queues>,
+    id: string,
+    options: Pick<AddOptions, "at" | "delayMs" | keyof CallOptions>,
+  ): Promise<boolean> {
+    return this.#run("reschedule", queue, id, options);
+  }
+
+  /** Deletes a finished job, so that its id can be added again. Returns false for any other job. */
+  remove(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
+    return this.#run("remove", queue, id, options);
+  }
+
+  /**
+   * Deletes the finished jobs of one state, and returns how many. This frees memory in a cluster that is at its quota.
+   */
+  prune(queue: QueueName<Queues>, state: FinishedState, options?: CallOptions): Promise<number> {
+    return this.#changeAll("prune", queue, state, options);
+  }
+
+  /**
+   * Retries the jobs that are failed, or those that are cancelled, and returns how many. It skips jobs whose data was
+   * dropped, and sagas that would repeat a step which was not undone, and warns how many remain. With a `group` or a
+   * `key` it retries only those jobs.
+   */
+  retryAll(
+    queue: QueueName<Queues>,
+    state: "failed" | "cancelled",
+    options: JobFilter & CallOptions = {},
+  ): Promise<number> {
+    return this.#changeAll("retryAll", queue, state, options);
+  }
+
+  /** Cancels the jobs of one state, or only those of a `group` or a `key`, and returns how many. */
+  cancelAll(
+    queue: QueueName<Queues>,
+    state: Exclude<JobState, FinishedState>,
+    options: JobFilter & CallOptions = {},
+  ): Promise<number> {
+    return this.#changeAll("cancelAll", queue, state, options);
+  }
+
+  /**
+   * Aborts the running handlers and hands their jobs back, which uses no attempt. Then it sends the writes in progress,
+   * ends the session and disconnects.
+   */
+  close(): Promise<void>;
+  /** First takes no more jobs, and gives the running handlers `graceMs` to finish. */
+  close(options: { readonly graceMs?: number | undefined }): Promise<void>;
+  async close(options?: { readonly graceMs?: number | undefined }): Promise<void> {
+    const { core, timers } = this.#connection;
+    const [graceMs, began] = [graceOf(options), timers.now()];
+    const { finish, handBack, close } = this.#stop();
+    if (graceMs) await finish(graceMs);
+    if (core.writes?.areOpen === true) {
+      this.#calls.refuseNew(closedError("client"));
+      await handBack();
+      await sendLastWrites(core, writesLeftMs(graceMs ?? DEFAULT_GRACE_MS, timers.now() - began));
+    }
+    return close();
+  }
+
+  #stop(): JobSteps {
+    const workers = [...this.#workers.values()];
+    this.#isClosing = true;
+    const reason = closedError("client");
+    const handBack = (): Promise<unknown> => Promise.all(workers.splice(0).map((worker) => worker.stop(reason)));
+    const keysFreed = (): Promise<unknown> | undefined => {
+      const freed = [...this.#workers.values()].flatMap(({ keptKeys }) => keptKeys.freed ?? []);
+      return freed.length > 0 ? Promise.all(freed) : undefined;
+    };
+    return {
+      finish: (graceMs) => Promise.all(workers.map((worker) => worker.drain(graceMs))),
+      isBusy: () => workers.some(({ slotHolders }) => slotHolders.size > 0),
+      handBack,
+      flush: () => this.#calls.flush(),
+      close: async () => {
+        this.#calls.flush();
+        this.#closed.abort(reason);
+        this.#calls.rejectWaiting(reason);
+        this.#results.rejectAll(reason);
+        if (workers.length > 0) await handBack();
+        const freed = keysFreed();
+        if (freed === undefined || this.#sharesCore) return this.#client.close();
+        this.#connection.core.linger?.();
+        void freed.then(() => this.#client.close());
+      },
+      keysFreed,
+    };
+  }
+
+  /** The same as `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Runs a method of the table of calls. Its options follow its other arguments. */
+  async #run<Result>(name: CallName, ...given: unknown[]): Promise<Result> {
+    const { kind, options = [] } = JOB_CALLS[name];
+    if (given.at(-1) !== undefined) checkFields(given.at(-1), [...options, ...SENDING_OPTIONS[kind]], name);
+    const run = (mark?: CallOptions): Promise<Result> =>
+      runMethod(name, given, (sending) => this.#senderOf(isAccepted(mark) ? accepted(sending) : sending));
+    return kind === "query" ? run() : asOneWrite(this.#connection.core.writes, undefined, run);
+  }
+
+  #senderOf(options: QueryOptions): Send {
+    const sendOne: Send = (call, input) => {
+      const send = (left: QueryOptions): Promise<unknown> => this.#client[call as "counts"](input as string, left);
+      // A local read must work without a primary, when the other calls wait.
+      return options.consistency === "local" ? send(options) : this.#calls.ask(options, send, [Object(input).queue]);
+    };
+    return (call, input) =>
+      call === "get" || call === "readStep" ? askWhole(sendOne, call, input as JobRef) : sendOne(call, input);
+  }
+
+  async #changeAll(
+    command: "retryAll" | "cancelAll" | "prune",
+    queue: string,
+    state: JobState,
+    options: (JobFilter & CallOptions) | undefined,
+  ): Promise<number> {
+    checkInput(JOBS_SIGNATURE, "command", command, { queue, state });
+    return this.#run(command, queue, state, options);
+  }
+
+  #onNotice(notice: JobsNotice): void {
+    if (notice.type === "wake") this.#workers.get(notice.worker)?.wake();
+    else if (notice.type === "finished") this.#results.finished(notice, notice.outcome);
+    else {
+      for (const worker of this.#workers.values()) worker.wake();
+      this.#results.followAllAgain();
+    }
+  }
+
+  #onSession(change: SessionChange): void {
+    if (change.type === "opened") {
+      this.#connection.batchBytes = Math.min(MAX_REPLY_BYTES, Math.floor(change.session.maxBodyBytes / 2));
+      return;
+    }
+    this.#calls.sessionLost(expiredError(change.id, change.reason, false, this.#connection.core.services));
+    const message = `the worker's session was lost (${change.reason}), so another worker may run the job`;
+    const reason = new ViewstampError("SessionExpired", message);
+    for (const worker of this.#workers.values()) worker.sessionLost(reason);
+    this.#results.followAllAgain();
+  }
+}
+
+function checkSwitch(options: object | undefined, name: string): void {
+  const value: unknown = Object(options)[name];
+  checkOption(value === undefined || typeof value === "boolean", name, "true or false", value);
+}
+
+function closedError(what: string): ViewstampError {
+  return new ViewstampError("Closed", `the ${what} was closed`);
+}
+
+/** `close` is also used as a listener, so it ignores a signal's name, an event or an error. */
+function graceOf(options: unknown): number | undefined {
+  if (isContainer(options) && !(Symbol.iterator in options)) checkFields(options, ["graceMs"], "close");
+  const { graceMs } = Object(options) as { readonly graceMs?: number };
+  if (graceMs !== undefined && graceMs !== Infinity) checkNumber("graceMs", graceMs, 0, MAX_TIMEOUT_MS);
+  return graceMs;
+}
+
+function revived<Info extends JobInfo | ScheduleInfo>(marked: Info): Info {
+  const { buffers, resultBuffers, ...info } = marked as JobInfo;
+  revive(info.data, buffers);
+  revive(info.result, resultBuffers);
+  return info as Info;
+}
+
+function checkQueue(queue: unknown): void {
+  const isName = typeof queue === "string" && queue !== "" && queue.length <= MAX_NAME_LENGTH && !queue.includes("\0");
+  checkOption(isName, "queue", `a string of 1 to ${MAX_NAME_LENGTH} characters without NUL`, queue);
+}

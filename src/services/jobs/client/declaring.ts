@@ -1,0 +1,165 @@
+/**
+ * Declares a schedule, or all of a queue's: reads the date and the existing schedule, computes the first slot, and
+ * writes.
+ * @module
+ */
+
+import type { CallOptions } from "../../../kernel/client/contract.ts";
+import { encodedLength } from "../../../kernel/machine/encoded-length.ts";
+import { checkInput } from "../../../kernel/machine/input.ts";
+import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
+import { invalidOption } from "../../../kernel/protocol/option-checks.ts";
+import type { ScheduleInfo, ScheduleInput, ScheduleSpec } from "../machine/calls.ts";
+import { MAX_DATA_BYTES, MAX_SCHEDULES } from "../machine/limits.ts";
+import { SCHEDULE_FIELDS } from "../machine/options.ts";
+import { errorOf, refusal } from "../machine/refusals.ts";
+import { JOBS_SIGNATURE } from "../machine/signature.ts";
+import { checkFields } from "./argument-checks.ts";
+import type { CallQueue } from "./call-queue.ts";
+import { backOff, isWorthRetry, type JobsConnection } from "./connection.ts";
+import { copyOf } from "./contents.ts";
+import { checkedFirstSlot, scheduleInputOf } from "./timings.ts";
+import { capture } from "./values.ts";
+import { warnOnce } from "./warn-once.ts";
+
+/** How often it starts over because another client changed the schedule between the read and the write. */
+const MAX_CONFLICTS = 5;
+const SHOWN_NAMES = 5;
+const ENTRY_FIELDS = SCHEDULE_FIELDS.filter((name) => name !== "queue");
+
+/** @internal */
+export type ScheduleEntry<Data> = Omit<ScheduleSpec, "queue" | "data"> &
+  (undefined extends Data ? { readonly data?: Data } : { readonly data: Data });
+
+/** A copy of what the application has passed, which it can no longer change. */
+export interface Declaration {
+  readonly spec: ScheduleInput;
+  readonly bytes: number;
+}
+
+/** @throws {ViewstampError} `InvalidInput` */
+export function declarationOf(name: string, given: ScheduleSpec, madeBy: ScheduleInfo["madeBy"]): Declaration {
+  const { value: data, buffers, bytes } = capture(given.data, "the data of a job", MAX_DATA_BYTES);
+  return { spec: { ...given, tags: copyOf(given.tags), name, data, buffers, madeBy }, bytes };
+}
+
+/** Returns the next slot. `checkOld` may refuse the schedule that the write would replace. */
+export async function declareSchedule(
+  connection: JobsConnection,
+  calls: CallQueue,
+  { spec, bytes }: Declaration,
+  options: CallOptions,
+  checkOld?: (old: ScheduleInfo) => void,
+): Promise<number> {
+  const { client } = connection;
+  const { name } = spec;
+  const declare = async (limited: CallOptions): Promise<number> => {
+    const found = await calls.ask(limited, (left) => client.getSchedule(name, left));
+    const { schedule: old } = found;
+    if (old !== undefined) checkOld?.(old);
+    const input = { ...scheduleInputOf(spec, found), fits: old !== undefined && bytes <= encodedLength(old.data) };
+    return await calls.call(limited, (left) => client.schedule(input, left), bytes);
+  };
+  for (let conflicts = 0; conflicts < MAX_CONFLICTS;) {
+    try {
+      return await throughOutages(connection, options, declare);
+    } catch (error) {
+      if (error instanceof MachineError && error.code === "ScheduleChanged") conflicts++;
+      else throw error;
+    }
+  }
+  const message = `schedule ${JSON.stringify(name)} belongs to a queue that this credential may not read; choose another name`;
+  throw new ViewstampError("Forbidden", message, { data: { name } });
+}
+
+/**
+ * Deletes last, so that a failure never leaves a renamed schedule without either name. A refused call deletes nothing,
+ * not even what it has added, since an overlapping call may want that too. Returns the deleted names.
+ */
+export async function setSchedules(
+  connection: JobsConnection,
+  calls: CallQueue,
+  list: (options: CallOptions) => Promise<ScheduleInfo[]>,
+  { queue, schedules }: { readonly queue: string; readonly schedules: object },
+  options: CallOptions,
+): Promise<string[]> {
+  // A `Map` or a promise would look empty, and delete every schedule.
+  if (Object.prototype.toString.call(schedules) !== "[object Object]")
+    throw invalidOption("schedules", "schedules must be a plain object with an entry for each name");
+  const now = connection.timers.wallNow();
+  const wanted = new Map(
+    Object.entries(schedules).map(([name, entry]) => [name, checkedEntry(queue, name, entry, now)]),
+  );
+  const checkOld = ({ name, queue: owner }: ScheduleInfo): void => {
+    if (owner === queue || !wanted.has(name)) return;
+    const text = `schedule ${JSON.stringify(name)} belongs to queue ${JSON.stringify(owner)}, and names are cluster-wide`;
+    throw invalidOption("schedules", `${text}; choose another name, or unschedule it first`, { name, queue: owner });
+  };
+  const existing = await throughOutages(connection, options, list);
+  existing.forEach(checkOld);
+  const missingFrom = (stored: ScheduleInfo[]): string[] => {
+    const names = new Set(stored.map(({ name }) => name));
+    return [...wanted.keys()].filter((name) => !names.has(name));
+  };
+  const declare = async (names: Iterable<string>): Promise<void> => {
+    for (const name of names) await declareSchedule(connection, calls, wanted.get(name)!, options, checkOld);
+  };
+  const added = missingFrom(existing);
+  if (existing.length + added.length > MAX_SCHEDULES)
+    throw errorOf(refusal({ code: "TooManySchedules", max: MAX_SCHEDULES }));
+  // New names go first: a queue that the caller cannot see may have one, and that refusal then edits no schedule.
+  await declare(new Set([...added, ...wanted.keys()]));
+  const othersBy = (madeBy: ScheduleInfo["madeBy"]): string[] =>
+    existing
+      .filter((one) => one.queue === queue && one.madeBy === madeBy && !wanted.has(one.name))
+      .map(({ name }) => name);
+  reportKept(queue, othersBy(undefined));
+  const stale = othersBy("setSchedules");
+  for (const name of stale)
+    await throughOutages(connection, options, (limited) =>
+      calls.call(limited, (left) => connection.client.unschedule({ name, queue }, left)),
+    );
+  // Overlapping calls may delete each other's schedules. Nothing is deleted after the last of them has restored its
+  // own.
+  if (stale.length > 0) await declare(missingFrom(await throughOutages(connection, options, list)));
+  return stale;
+}
+
+/** The machine has not recorded which call made these, so deleting them could lose a customer's schedule. */
+function reportKept(queue: string, names: readonly string[]): void {
+  if (names.length === 0) return;
+  warnOnce(`schedules ${queue}`, () => {
+    const shown = `${JSON.stringify(names.slice(0, SHOWN_NAMES))}${names.length > SHOWN_NAMES ? ` and ${names.length - SHOWN_NAMES} more` : ""}`;
+    const remedy = "Call unschedule for each that you no longer want, and schedule for each that you do";
+    return `setSchedules keeps ${shown} in queue ${JSON.stringify(queue)}, because it cannot tell which call made them. ${remedy}`;
+  });
+}
+
+function checkedEntry(queue: string, name: string, entry: ScheduleSpec, now: number): Declaration {
+  try {
+    checkFields(entry, ENTRY_FIELDS, "setSchedules");
+    const declaration = declarationOf(name, { ...entry, queue }, "setSchedules");
+    checkInput(JOBS_SIGNATURE, "command", "schedule", { ...declaration.spec, nextAt: checkedFirstSlot(entry, now) });
+    return declaration;
+  } catch (error) {
+    if (!(error instanceof ViewstampError)) throw error;
+    const text = `schedule ${JSON.stringify(name)}: ${error.message}`;
+    throw new ViewstampError(error.code, text, { data: { ...error.data, name } });
+  }
+}
+
+/** Without a `timeoutMs`, repeats `call` until it succeeds or fails for good. A repeat must do no harm. */
+async function throughOutages<Result>(
+  connection: JobsConnection,
+  options: CallOptions,
+  call: (limited: CallOptions) => Promise<Result>,
+): Promise<Result> {
+  for (let retries = 0; ; retries++) {
+    try {
+      return await call({ ...options, timeoutMs: options.timeoutMs ?? Infinity });
+    } catch (error) {
+      if (options.timeoutMs !== undefined || !isWorthRetry(error) || options.signal?.aborted) throw error;
+      await backOff(connection, retries, connection.closed);
+    }
+  }
+}

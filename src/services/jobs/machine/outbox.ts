@@ -1,0 +1,103 @@
+/**
+ * The jobs that a user's machine adds in one step (docs/internals/lock-protocol.md#commits-across-machines). The limits
+ * decide what steps do, so a change needs a new feature level.
+ * @module
+ */
+
+import type { Participant, Participants } from "../../../kernel/machine/participants.ts";
+import type { Outbox, Outboxes } from "../../../kernel/machine/services.ts";
+import { decodeValue, encodeValue } from "../../../kernel/protocol/codec/values.ts";
+import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
+import type { EntryContext, Notice } from "../../../kernel/protocol/machine.ts";
+import { JOB_CARRIER, type JobOperations, type PendingJobs } from "./carrier.ts";
+import { JOB_LEVELS } from "./levels.ts";
+import { type AddedJobs, ANY_QUEUE } from "./quota/figures.ts";
+
+export const MAX_JOBS_PER_STEP = 10_000;
+export const MAX_JOB_BYTES_PER_STEP: number = 4 * 1024 * 1024;
+/** Commands that pass the quota add no job while the machine's queues have this much unfinished. */
+export const MAX_BACKLOG_BYTES: number = 8 * 1024 * 1024;
+
+export const JOB_OUTBOXES: Outboxes = {
+  open: (machines, queues, step) => new JobOutbox(machines, queues, step),
+  whyTicksWait: (machines, queues) =>
+    lacksQuota(machines, queues) ? "until its queues have room for more jobs; start more workers" : undefined,
+};
+
+/** Whether a machine's next tick must wait until its queues have free quota. */
+function lacksQuota(machines: Participants, queues: readonly string[]): boolean {
+  const jobs = machines.participant(JOB_CARRIER)?.operations;
+  try {
+    for (const queue of queues) jobs?.pending().add({ queue });
+  } catch (error) {
+    if (error instanceof MachineError) return true;
+    throw error;
+  }
+  return isBacklogFull(machines, queues, machines.hasLevel(JOB_LEVELS.shortages) ? jobs?.maxBacklogBytes() : undefined);
+}
+
+function isBacklogFull(machines: Participants, queues: readonly string[], maxBytes = MAX_BACKLOG_BYTES): boolean {
+  const jobs = machines.participant(JOB_CARRIER)?.operations;
+  return jobs !== undefined && queues.reduce((sum, queue) => sum + jobs.backlogBytes(queue), 0) >= maxBytes;
+}
+
+class JobOutbox implements Outbox {
+  passesQuota = false;
+  readonly #addsTo: string[] = [];
+  #keepsIds = false;
+  readonly #machines: Participants;
+  readonly #queues: readonly string[];
+  readonly #jobs: Participant<JobOperations> | undefined;
+  readonly #added: { readonly encoded: Uint8Array; readonly pending: PendingJobs }[] = [];
+  /**
+   * A tick that throws keeps its changes and loses its jobs, and has no caller to tell. So the next tick waits instead.
+   */
+  readonly #isBounded: boolean;
+  #bytes = 0;
+
+  constructor(machines: Participants, queues: readonly string[], step: "command" | "tick") {
+    this.#isBounded = step === "command" || !machines.hasLevel(JOB_LEVELS.shortages);
+    this.#machines = machines;
+    this.#queues = queues;
+    this.#jobs = machines.participant(JOB_CARRIER);
+  }
+
+  get additions(): AddedJobs | undefined {
+    if (this.#addsTo.length === 0) return undefined;
+    return { addsTo: this.#addsTo, keepsIds: this.#keepsIds, addsFrom: ANY_QUEUE };
+  }
+
+  add(queue: string, data: unknown, options: object | undefined): void {
+    if (!this.#queues.includes(queue))
+      throw new TypeError(`addJob needs ${JSON.stringify(queue)} in the queues of the machine's definition`);
+    if (this.#jobs === undefined)
+      throw new ViewstampError("WrongMachine", "addJob needs the built-in viewstampJobs, in version 2 or later");
+    if (this.passesQuota && isBacklogFull(this.#machines, this.#queues))
+      throw new MachineError("BacklogFull", { maxBytes: MAX_BACKLOG_BYTES });
+    const job: Record<string, unknown> = { ...options, queue, data };
+    if (job["at"] instanceof Date && this.#machines.hasLevel(JOB_LEVELS.datesInAddJob)) job["at"] = job["at"].getTime();
+    const encoded = encodeValue(job);
+    const isTooMuch = this.#added.length >= MAX_JOBS_PER_STEP || this.#bytes + encoded.length > MAX_JOB_BYTES_PER_STEP;
+    if (isTooMuch && this.#isBounded)
+      throw new MachineError("TooManyJobs", { max: MAX_JOBS_PER_STEP, maxBytes: MAX_JOB_BYTES_PER_STEP });
+    const { operations } = this.#jobs;
+    // Each job is checked alone, against the queue as the step found it, so a queue never fills halfway through a step.
+    const pending = operations.pending();
+    // The job is a copy, because the handler may go on to change its data.
+    pending.add(operations.parse(decodeValue(encoded)));
+    this.#added.push({ encoded, pending });
+    this.#bytes += encoded.length;
+    if (!this.#addsTo.includes(queue)) this.#addsTo.push(queue);
+    this.#keepsIds ||= job["id"] !== undefined;
+  }
+
+  insert(context: EntryContext, own: readonly Notice[]): readonly Notice[] {
+    if (this.#added.length === 0) return own;
+    const notices = [...own];
+    this.#jobs?.step("", context, notices, (ctx) => {
+      for (const { pending } of this.#added) pending.insert(ctx);
+    });
+    for (const { encoded } of this.#added) context.onEffect?.(encoded);
+    return notices;
+  }
+}

@@ -1,0 +1,239 @@
+/**
+ * The inputs and results of the calls of `kv`.
+ * @module
+ */
+import type { Command, Query } from "../../kernel/machine/definition.ts";
+import type { KvChanges } from "./history.ts";
+import type { KvList, KvPage, KvWanted } from "./pages.ts";
+import type { KvState, KvValue, KvVersioned } from "./values.ts";
+
+/** Input of `put`. It replaces the key's value, expiry and owner. */
+export interface KvPut {
+  /** Any string, up to `MAX_KEY_LENGTH`. */
+  readonly key: string;
+  /** Up to `MAX_VALUE_BYTES`. */
+  readonly value: KvValue;
+  /** The key expires after this many milliseconds, a whole number from 1. Default: it does not expire. */
+  readonly ttlMs?: number | undefined;
+  /** For locks and lockouts: `ttlMs` ignores the date, so it may end late after an outage, but never early. */
+  readonly neverEarly?: boolean | undefined;
+  /** Whether the key is deleted when this client's session ends. Default: `false`. */
+  readonly ephemeral?: boolean | undefined;
+  /** A lock's fencing token. The call rejects with `Fenced` if the key has seen a higher one, even before a delete. */
+  readonly fence?: bigint | undefined;
+}
+
+/**
+ * A write of `transact` or `commit`. If the key has a TTL or is ephemeral, the write must say what becomes of that, or
+ * the call rejects with `InvalidInput`.
+ */
+export interface KvWrite extends Omit<KvPut, "ttlMs"> {
+  /** The TTL in milliseconds. With `null` the key has none, and is ephemeral only if the write says so. */
+  readonly ttlMs?: number | null | undefined;
+  /** Whether the key keeps its expiry and its owner, except where the write gives new ones. Default: `false`. */
+  readonly keep?: boolean | undefined;
+}
+
+/** A delete in `transact`. */
+export interface KvDelete {
+  /** The key to delete. It need not exist. */
+  readonly key: string;
+  /**
+   * Marks the write as a delete.
+   * @example
+   * ```ts
+   * await app.kv.delete("login/ada");
+   * ```
+   */
+  readonly delete: true;
+  /** A fencing token, as in `put`. */
+  readonly fence?: bigint | undefined;
+}
+
+/** A condition of `transact`. */
+export interface KvCheck {
+  /** Any string, up to `MAX_KEY_LENGTH`. */
+  readonly key: string;
+  /** The version that the key must have, or 0 if the key must not exist. */
+  readonly version: number;
+}
+
+/** Input of `compareAndSet`. */
+export interface KvCompareAndSet extends KvCheck, Pick<KvWrite, "ttlMs" | "keep" | "neverEarly"> {
+  /** The new value. Without this field, the key is deleted. `undefined` is refused. */
+  readonly value?: KvValue | undefined;
+}
+
+/** The result of `compareAndSet`. */
+export interface KvCompared {
+  /** Whether the key had the expected version. */
+  readonly done: boolean;
+  /** The key's version after the call, or 0 if the key does not exist. */
+  readonly version: number;
+}
+
+/** Input of `transact`. */
+export interface KvTransaction {
+  /** Up to 1000 conditions, all of which must hold. */
+  readonly checks?: readonly KvCheck[] | undefined;
+  /** Up to 1000 writes, each to a different key. */
+  readonly writes?: readonly (KvWrite | KvDelete)[] | undefined;
+}
+
+/** The result of `transact`. */
+export interface KvTransacted {
+  /** Whether every check held and all writes were made. Otherwise nothing was written. */
+  readonly done: boolean;
+  /** The version of all the writes, or 0 if a check failed. */
+  readonly version: number;
+}
+
+/** Input of `increment`. */
+export interface KvIncrement {
+  /** The key of the counter, which is stored as decimal text. A missing key counts as 0. */
+  readonly key: string;
+  /** A safe integer, which may be negative. Default: 1. */
+  readonly by?: number | undefined;
+  /** Applies only if the key has no expiry yet, so later increments do not extend it. */
+  readonly ttlMs?: number | undefined;
+  /** As in `put`. It applies when `ttlMs` does. */
+  readonly neverEarly?: boolean | undefined;
+}
+
+/** The result of `increment`. */
+export interface KvCounter {
+  /** The counter after the increment. */
+  readonly value: number;
+  /** The key's new version. */
+  readonly version: number;
+  /** Milliseconds until the counter expires. Absent if it has no TTL. */
+  readonly expiresInMs?: number;
+}
+
+/** The result of `getWithTtl`. */
+export interface KvExpiring extends KvVersioned {
+  /** Milliseconds until the key expires. Absent if it has no TTL. */
+  readonly expiresInMs?: number;
+  /** Set if the key ends with a session. */
+  readonly ephemeral?: true;
+}
+
+/** The result of `deletePrefix` and `forgetFences`. */
+export interface KvDeleted {
+  /** How many were deleted. */
+  readonly deleted: number;
+  /** Whether the command stopped at its limit. A client repeats the command, so its result has `false`. */
+  readonly more: boolean;
+}
+
+/** Input of `scan`. */
+export interface KvScan {
+  /** Reads the keys that begin with this. */
+  readonly prefix: string;
+  /** The `next` of the previous page. */
+  readonly after?: string | undefined;
+  /**
+   * The `version` of the previous page, or 0 for a first page. If the node has pinned that version, the page has it
+   * too. Otherwise the page has the current version, which the node pins for the following pages.
+   */
+  readonly at?: number | undefined;
+}
+
+/** A page of `scan`. */
+export interface KvScanned extends KvPage {
+  /** The page reflects exactly the changes through this version. */
+  readonly version: number;
+}
+
+/** Input of `changes`. */
+export interface KvChangesAfter {
+  /** Reads the changes of the keys that begin with this. */
+  readonly prefix: string;
+  /** The `version` of a `scan` or of the previous `changes`. */
+  readonly after: number;
+  /** How many changes to leave out, after a `partial` page. Default: 0. */
+  readonly skip?: number | undefined;
+  /** Whether a page without changes keeps `version` at `after`, so that the result does not depend on other keys. */
+  readonly steady?: boolean | undefined;
+}
+
+/** The commands of `kv`. */
+export type KvCommands = {
+  /**
+   * Sets a key, and returns its new version.
+   * @example
+   * ```ts
+   * await app.kv.put({ key: "login/ada", value: "active", ttlMs: 3_600_000 });
+   * ```
+   */
+  readonly put: Command<KvState, KvPut, { readonly version: number }>;
+  /** Deletes a key, and returns whether it existed. */
+  readonly delete: Command<KvState, string, boolean>;
+  /**
+   * Sets or deletes a key if it has the expected version.
+   * @example
+   * ```ts
+   * const version = (await app.kv.get("theme"))?.version ?? 0;
+   * const { done } = await app.kv.compareAndSet({ key: "theme", version, value: "dark" });
+   * ```
+   */
+  readonly compareAndSet: Command<KvState, KvCompareAndSet, KvCompared>;
+  /**
+   * Makes all writes if all checks hold, and otherwise none.
+   * @example
+   * ```ts
+   * const { done } = await app.kv.transact({
+   *   checks: [{ key: "names/ada", version: 0 }],
+   *   writes: [{ key: "names/ada", value: "7" }, { key: "users/7", value: "ada" }],
+   * });
+   * ```
+   */
+  readonly transact: Command<KvState, KvTransaction, KvTransacted>;
+  /**
+   * Adds to a counter, and returns the result.
+   * @example
+   * ```ts
+   * const { value } = await app.kv.increment({ key: "visits" });
+   * ```
+   */
+  readonly increment: Command<KvState, KvIncrement, KvCounter>;
+  /** Deletes all keys that begin with a prefix, in atomic batches of 1000. An empty prefix is refused. */
+  readonly deletePrefix: Command<KvState, string, KvDeleted>;
+  /** Forgets the fencing tokens of the deleted keys that begin with a prefix. Stale writers can then recreate them. */
+  readonly forgetFences: Command<KvState, string, KvDeleted>;
+};
+
+/** The queries of `kv`. */
+export type KvQueries = {
+  /**
+   * The value and version of a key, or `undefined`.
+   * @example
+   * ```ts
+   * const theme = (await app.kv.get("theme"))?.value ?? "light";
+   * ```
+   */
+  readonly get: Query<KvState, string, KvVersioned | undefined>;
+  /** Like `get`, with the time until the key expires. */
+  readonly getWithTtl: Query<KvState, string, KvExpiring | undefined>;
+  /**
+   * Reads up to 1000 keys atomically. The results are in the order of the keys.
+   * @example
+   * ```ts
+   * const [theme, language] = await app.kv.getMany(["theme", "language"]);
+   * ```
+   */
+  readonly getMany: Query<KvState, readonly string[], (KvVersioned | undefined)[]>;
+  /**
+   * All keys that begin with a prefix, or with `limit` one page of them. Beyond 16 MiB the call is refused; `entriesOf`
+   * from `viewstamp/kv` reads any number.
+   * @example
+   * ```ts
+   * const { entries } = await app.kv.list({ prefix: "users/" });
+   * ```
+   */
+  readonly list: Query<KvState, KvList, KvPage, KvWanted>;
+  /** A page of the keys under a prefix, with the version from which `changes` continues. `watch` is built on it. */
+  readonly scan: Query<KvState, KvScan, KvScanned>;
+  /** The changes under a prefix after a version, or `undefined` if they are no longer known. `watch` is built on it. */
+  readonly changes: Query<KvState, KvChangesAfter, KvChanges | undefined>;
+};

@@ -1,0 +1,13 @@
+/**
+ * What `kv` offers to a commit.
+ * @module
+ */
+import type { CommandContext } from "../../kernel/machine/definition.ts";
+import type { Carrier } from "../../kernel/machine/participants.ts";
+
+export interface KvOperations {
+  /** Changes nothing unless it returns `true`. @throws {MachineError} */
+  transact(transaction: unknown, ctx: CommandContext): boolean;
+}
+
+export const KV_CARRIER: Carrier<KvOperations> = { machine: "kv", command: "transact" };

@@ -1,0 +1,132 @@
+/**
+ * Makes `list` and `deletePrefix` cover all keys. One query or command covers only some, so that no call stalls a node.
+ * @module
+ */
+import { asOneWrite } from "../../../kernel/client/accepting.ts";
+import { asCommand, commandOf } from "../../../kernel/client/commands.ts";
+import type { CallOptions, ClientCore, LiveOptions, QueryOptions } from "../../../kernel/client/contract.ts";
+import { ViewstampError } from "../../../kernel/protocol/errors.ts";
+import type { KvDeleted } from "../calls.ts";
+import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
+import { entryBytes, type KvEntry } from "../values.ts";
+import { sendNeverEarly } from "./never-early.ts";
+
+/** The most that `list` without a limit collects. */
+export const MAX_LISTING_BYTES: number = 16 * 1024 * 1024;
+
+interface Calls {
+  readonly list: ((input: KvList, options?: QueryOptions) => Promise<KvPage>) & {
+    readonly live: (input: KvList, options?: LiveOptions) => AsyncGenerator<KvPage, void, undefined>;
+  };
+  readonly deletePrefix: (prefix: string, options?: CallOptions) => Promise<KvDeleted>;
+  readonly forgetFences: Calls["deletePrefix"];
+  readonly compareAndSet: (input: unknown, options?: CallOptions) => Promise<unknown>;
+  readonly transact: Calls["compareAndSet"];
+}
+
+/** The calls of a client that replace its plain ones. */
+export function wholeCalls(
+  { list, deletePrefix, forgetFences, compareAndSet, transact }: Calls,
+  core: ClientCore,
+): Calls {
+  const sharing = <Options extends CallOptions>(options: Options | undefined): (() => Options | undefined) => {
+    let began: number | undefined;
+    // The first call checks the options. The others get what is left of the time.
+    return () => {
+      const now = core.environment.now();
+      const isFirst = began === undefined;
+      began ??= now;
+      if (isFirst || options?.timeoutMs === undefined) return options;
+      return { ...options, timeoutMs: Math.max(1, Math.ceil(began + options.timeoutMs - now)) };
+    };
+  };
+  const repeated =
+    (call: Calls["deletePrefix"]): Calls["deletePrefix"] =>
+    (prefix, given) =>
+      asOneWrite(core.writes, given, (options) => {
+        const left = sharing(options);
+        return deleteAll(() => call(prefix, left()));
+      });
+  const writing = (call: Calls["compareAndSet"]): Calls["compareAndSet"] =>
+    asCommand(commandOf(call), (input: unknown, options?: CallOptions) => {
+      const left = sharing(options);
+      return sendNeverEarly(input, (sent) => call(sent, left()));
+    });
+  const listed = (input: KvList, options?: QueryOptions): Promise<KvPage> => {
+    const left = sharing(options);
+    return listAll((page) => list(page, left()), input);
+  };
+  const live: Calls["list"]["live"] = (input, options) =>
+    lacksLimit(input)
+      ? wholePages(list.live({ ...input, limit: MAX_PAGE_ENTRIES }, options))
+      : list.live(input, options);
+  return {
+    list: Object.assign(listed, { live }),
+    deletePrefix: repeated(deletePrefix),
+    forgetFences: repeated(forgetFences),
+    compareAndSet: writing(compareAndSet),
+    transact: writing(transact),
+  };
+}
+
+/** One page if the input has a limit, and otherwise all. */
+async function listAll(read: (input: KvList) => Promise<KvPage>, input: KvList): Promise<KvPage> {
+  if (!lacksLimit(input)) return await read(input);
+  const entries: KvEntry[] = [];
+  for await (const page of everyPage(read, input)) entries.push(...page);
+  return { entries };
+}
+
+/** The entries of a listing without a limit. */
+export async function* everyPage(
+  read: (input: KvList) => Promise<KvPage>,
+  input: KvList,
+): AsyncGenerator<readonly KvEntry[], void, undefined> {
+  let wanted = { ...input, limit: MAX_PAGE_ENTRIES };
+  for (let total = 0; ;) {
+    const { entries, next } = await read(wanted);
+    total += entries.reduce((sum, { key, value }) => sum + entryBytes(key, value), 0);
+    if (total > MAX_LISTING_BYTES) throw tooLargeListing(`${MAX_LISTING_BYTES} bytes`);
+    yield entries;
+    if (next === undefined) return;
+    wanted = { ...wanted, after: next };
+  }
+}
+
+export function tooLargeListing(limit: string): ViewstampError {
+  return new ViewstampError(
+    "InvalidInput",
+    `the listing has more than ${limit}: read it with entriesOf from viewstamp/kv, or in pages with limit and after`,
+  );
+}
+
+/** Repeats a batch until nothing is left. */
+export async function deleteAll(batch: (step: number) => Promise<KvDeleted>): Promise<KvDeleted> {
+  let deleted = 0;
+  for (let step = 0; ; step++) {
+    const result = await batch(step).catch((cause: unknown) => {
+      if (step === 0 || !(cause instanceof ViewstampError)) throw cause;
+      const text = `${cause.message} (after ${deleted} were deleted; repeat the call for the rest)`;
+      throw new ViewstampError(cause.code, text, { cause, data: cause.data, outcomeUnknown: true });
+    });
+    deleted += result.deleted;
+    if (!result.more) return { deleted, more: false };
+  }
+}
+
+/** Any other input goes to the schema as it is. */
+export function lacksLimit(input: KvList): boolean {
+  return Object.prototype.toString.call(input) === "[object Object]" && input.limit === undefined;
+}
+
+/** A live query has one result at a time, so it cannot join pages. */
+async function* wholePages(pages: AsyncIterable<KvPage>): AsyncGenerator<KvPage, void, undefined> {
+  for await (const page of pages) {
+    if (page.next !== undefined)
+      throw new ViewstampError(
+        "InvalidInput",
+        "the keys exceed one page of list.live: use watch or mirror, or a limit",
+      );
+    yield page;
+  }
+}

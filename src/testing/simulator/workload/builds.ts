@@ -1,0 +1,28 @@
+/**
+ * The builds of a rolling upgrade. Each raises some of the machines by one version.
+ * @module
+ */
+
+import { chainOf } from "../../../kernel/machine/chain.ts";
+import type { AnyMachine } from "../../../kernel/machine/definition.ts";
+import { kv } from "../../../services/kv/machine.ts";
+import { locks } from "../../../services/locks/machine/machine.ts";
+
+/**
+ * These built-in machines start at their newest version. Users do not test the built-in upgrades, and most calls would
+ * be refused until the switch.
+ */
+const BUILT_IN: readonly AnyMachine[] = [kv, locks];
+
+/** Oldest build first. The last has the machines as they were given. */
+export function buildsOf(machines: AnyMachine | readonly AnyMachine[]): readonly (readonly AnyMachine[])[] {
+  const chains = [machines]
+    .flat()
+    .map((machine) =>
+      BUILT_IN.includes(machine) ? [machine] : (chainOf(machine) as unknown as readonly AnyMachine[]),
+    );
+  const length = Math.max(...chains.map((chain) => chain.length));
+  return Array.from({ length }, (_, build) =>
+    chains.map((chain) => chain[Math.max(0, build - (length - chain.length))] as AnyMachine),
+  );
+}

@@ -1,3 +1,0 @@
-import { open } from "../../mod.ts";
-
-await open();

@@ -1,0 +1,183 @@
+// What a node does when a machine was edited without a new version. edits.full.ts generates such histories.
+
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { verify } from "../../../src/cli/offline/verification.ts";
+import { fileDisk } from "../../../src/kernel/storage/file/disk.ts";
+import { readResult, readRows } from "../../../src/kernel/storage/result-file.ts";
+import { runAsync } from "../../../src/kernel/storage/steps.ts";
+import { cleanUp, viewstamp } from "../../cli/support.ts";
+import { PATIENT_NODE } from "../../harness/patient.ts";
+import { rejection } from "../../harness/rejection.ts";
+import { until } from "../../harness/until.ts";
+import { root } from "../../runtimes.ts";
+import original, { priced } from "./priced.ts";
+import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support.ts";
+
+const edited = priced(() => 30);
+const shop = (data, machine, more = {}) => opened({ data, machines: [machine], ...PATIENT_NODE, ...more });
+const reportsOf = (app) => app.events.map(({ text = "" }) => text).filter((text) => text.includes("different rows"));
+const verified = (data) => runAsync(verify(fileDisk(data), () => {}));
+const previousIn = (data) => readdirSync(data).filter((name) => name.startsWith("previous-"));
+const keys = Array.from({ length: 44 }, (_, n) => `${n}`);
+/** Makes the state too large to be saved at a pause. */
+const fill = (app) => Promise.all(keys.map((key) => app.kv.put({ key, value: new Uint8Array(100_000) })));
+
+test.after.each(closeAll);
+test.after(cleanUp);
+
+/** The directory as a kill would leave it, once the records cover every command. */
+async function afterKill(app, data) {
+  const { applied } = await app.node.status();
+  await until("the records", async () => {
+    const rows = await runAsync(readRows(fileDisk(data), 512));
+    const result = await runAsync(readResult(fileDisk(data)));
+    return rows?.at.seqno >= applied && result?.served.seqno >= applied;
+  });
+  const copy = newDirectory();
+  cpSync(data, copy, { recursive: true, filter: (path) => !/[/\\](mutex|(lock|owner|local)-[^/\\]*)$/.test(path) });
+  return copy;
+}
+
+async function withReplay(machine, use) {
+  const data = newDirectory();
+  const first = await shop(data, machine);
+  await fill(first);
+  await first.close();
+  const app = await shop(data, machine);
+  await use(app.machines.shop);
+  return afterKill(app, data);
+}
+
+test("a small state is saved when its commands pause, and nodes that join later do not replay them", async () => {
+  const data = newDirectory();
+  const app = await shop(data, original);
+  await app.machines.shop.book(1);
+  await until("a snapshot", async () => (await verified(data).catch(() => undefined))?.summary?.base.seqno > 0);
+  const cluster = await clusterOf("a", "b", "c");
+  const places = { a: await afterKill(app, data), b: newDirectory(), c: newDirectory() };
+  const [a] = await Promise.all(Object.keys(cluster).map((id) => shop(places[id], edited, { id, cluster })));
+  await hasMembers(a, 3);
+  assert.equal([await a.machines.shop.prices(), reportsOf(a)], [[25], []]);
+  assert.is((await viewstamp("status", "--verify", "--cluster", cluster.a)).code, 0);
+});
+
+test("each member's last snapshot covers the command that was answered just before its stop", async () => {
+  const cluster = await clusterOf("a", "b", "c");
+  const places = Object.keys(cluster).map((id) => ({ id, cluster, data: newDirectory() }));
+  const apps = await Promise.all(places.map((place) => shop(place.data, original, place)));
+  await hasMembers(apps[0], 3);
+  const client = await opened({ cluster, machines: [original] });
+  await fill(client);
+  await client.machines.shop.book(1);
+  const { seqno } = (await apps[2].node.status()).viewstamp;
+  for (const app of apps.reverse()) await app.close({ graceMs: 0 });
+  for (const { id, data } of places) assert.ok((await verified(data)).summary.snapshot?.at.seqno >= seqno, id);
+});
+
+test("a replay that writes other rows is reported once, and the advice brings the old rows back", async () => {
+  const data = await withReplay(original, (calls) => calls.book(1));
+  const app = await shop(data, edited);
+  assert.match(await until("a report", () => reportsOf(app)[0]), /to shop\.rows than .* kept in .*before-edit/);
+  await app.machines.shop.book(2);
+  const again = await shop(await afterKill(app, data), edited);
+  assert.equal(await again.machines.shop.prices(), [30, 30]);
+  await again.close();
+  assert.equal(reportsOf(again), []);
+
+  const later = await afterKill(app, data);
+  const third = await shop(
+    later,
+    priced(() => 35),
+  );
+  assert.match(await until("a report", () => reportsOf(third)[0]), "No copy was made");
+  await third.close();
+  assert.equal(
+    (await verified(later)).files
+      .filter(({ state }) => state === "foreign")
+      .map(({ name }) => name)
+      .filter((name) => /^(before|previous|row)-/.test(name)),
+    [],
+  );
+  const kept = newDirectory();
+  renameSync(join(later, "before-edit"), kept);
+  const { code, err } = await viewstamp(
+    "recover",
+    kept,
+    "--force",
+    "--machine",
+    join(root, "test/hosting/host/priced.ts"),
+  );
+  assert.is(code, 0, err);
+  assert.equal(await (await shop(kept, edited)).machines.shop.prices(), [25]);
+});
+
+for (const fault of ["corrupt", "missing"])
+  test(`after a ${fault} snapshot and a failed start, recover does not reprice the rows of the previous one`, async () => {
+    const data = newDirectory();
+    for (const [seat, machine] of [edited, edited, original].entries()) {
+      await using app = await shop(data, machine);
+      await app.machines.shop.book(seat);
+    }
+    const newest = readdirSync(data).find((name) => name.startsWith("snapshot-"));
+    if (fault === "missing") rmSync(join(data, newest));
+    else writeFileSync(join(data, newest), readFileSync(join(data, newest)).fill(1, 70, 80));
+    await rejection(shop(data, original));
+    const { code, err } = await viewstamp(
+      "recover",
+      data,
+      "--force",
+      "--machine",
+      join(root, "test/hosting/host/priced.ts"),
+    );
+    assert.is(code, 0, err);
+    assert.match(err, "needs the code that wrote it");
+    assert.equal(await (await shop(data, original)).machines.shop.prices(), [30, 30, 25]);
+  });
+
+test("a corrupt record of the rows means an unchecked replay", async () => {
+  const data = await withReplay(original, (calls) => calls.book(1));
+  writeFileSync(join(data, "row-digests"), readFileSync(join(data, "row-digests")).fill(1, 70, 80));
+  const app = await shop(data, edited);
+  assert.equal(await app.machines.shop.prices(), [30]);
+  await app.close();
+  assert.equal(reportsOf(app), []);
+});
+
+test("open rejects after a replay with other replies, and leaves the data to the old code", async () => {
+  const data = await withReplay(original, (calls) => calls.book(1).then(() => calls.quote()));
+  for (const shared of [false, true])
+    assert.match((await rejection(shop(data, edited, { shared }), "Diverged")).message, "edited without a new version");
+  const old = await shop(data, original);
+  await old.close();
+  assert.equal([reportsOf(old), existsSync(join(data, "before-edit"))], [[], false]);
+  assert.equal(await (await shop(data, edited)).machines.shop.prices(), [25]);
+});
+
+test("open names crypto as a possible cause, and an option that accepts the replay", async () => {
+  const random = priced(() => crypto.getRandomValues(new Uint32Array(1))[0]);
+  const data = await withReplay(random, (calls) => calls.quote());
+  const { message } = await rejection(shop(data, random), "Diverged");
+  assert.match(message, /outside its state, such as crypto/);
+  const acceptResultsThrough = Number(/acceptResultsThrough: (\d+)/.exec(message)[1]);
+  assert.type(await (await shop(data, random, { acceptResultsThrough })).machines.shop.quote(), "number");
+});
+
+test("the previous snapshot goes after a large delete", async () => {
+  const data = newDirectory();
+  const options = { snapshotEveryBytes: 6 << 20 };
+  for (const use of [fill, (app) => app.kv.put({ key: "k", value: "1" })]) {
+    const app = await shop(data, original, options);
+    await use(app);
+    await app.close();
+  }
+  assert.ok(previousIn(data).some((name) => statSync(join(data, name)).size > 4 << 20));
+  const app = await shop(data, original, options);
+  await Promise.all(keys.map((key) => app.kv.delete(key)));
+  await app.close();
+  assert.equal(previousIn(data), []);
+});
+
+test.run();

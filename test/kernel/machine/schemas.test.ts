@@ -1,0 +1,134 @@
+// Schemas of other libraries than valibot, and schemas that turn out to be asynchronous.
+import { type } from "arktype";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import * as z from "zod";
+import { connect, memoryStorage, startCluster, startReplica } from "../../../mod.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import type { InputOf, Schema } from "../../../src/kernel/machine/definition.ts";
+import { checkInput } from "../../../src/kernel/machine/input.ts";
+import { replicated } from "../../../src/kernel/machine/replicated.ts";
+import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
+import { memory } from "../../../transports/memory.ts";
+import { PATIENT_CLIENT, PATIENT_NODE } from "../../harness/patient.ts";
+import { throwsCode } from "./support.ts";
+
+type Same<A, B> = [A, B] extends [B, A] ? true : false;
+const context = { now: 0, viewstamp: { vid: 1, seqno: 1 } };
+
+function hostOf(schema: Schema) {
+  const echo = (_: object, input: unknown) => ({ input });
+  const definition = defineMachine({
+    name: "m",
+    version: 1,
+    init: () => ({}),
+    commands: { put: command(schema, echo) },
+    queries: { get: query(schema, echo) },
+  });
+  const machine = replicated(definition);
+  return {
+    check: (input: unknown) => checkInput(definition, "command", "put", input),
+    refusal: (input: unknown) => machine.refusal?.(encodeCall("m", "put", input)),
+    execute: (input: unknown) => decodeReply(machine.apply(encodeCall("m", "put", input), "1.1", context).reply),
+    ask: (input: unknown) => decodeReply(machine.query(encodeCall("m", "get", input), 0)),
+  };
+}
+
+const zodOrder = z.object({ items: z.array(z.string().transform(Number)) });
+const arkOrder = type({ items: type("string.numeric.parse").array() });
+
+for (const [library, schema] of [
+  ["zod", zodOrder],
+  ["arktype", arkOrder],
+] as const) {
+  test(`${library} parses the input, and its words stay out of replicated replies`, () => {
+    const host = hostOf(schema);
+    assert.equal(host.execute({ items: ["3"] }), { type: "ok", value: { input: { items: [3] } } });
+    const bad = { items: ["3", 4] };
+    const text = "input of m.put: the schema refuses it";
+    assert.equal(host.execute(bad), { type: "failed", code: "InvalidInput", text });
+    assert.is(host.refusal(bad), undefined);
+    throwsCode(() => host.check(bad), "InvalidInput", /^input of m\.put at items\[1\]: .*string/);
+    assert.match((host.ask(bad) as { text: string }).text, /^input of m\.get at items\[1\]: .*string/);
+  });
+}
+
+test("clients get their types from zod and arktype", async () => {
+  const shop = defineMachine({
+    name: "shop",
+    version: 1,
+    init: () => ({ sum: 0 }),
+    commands: { order: command(zodOrder, (state, { items }) => (state.sum += items[0] ?? 0)) },
+    queries: { quote: query(arkOrder, (state, { items }) => state.sum + (items[0] ?? 0)) },
+  });
+  true satisfies Same<InputOf<typeof shop.commands.order>, { items: string[] }>;
+  true satisfies Same<InputOf<typeof shop.queries.quote>, { items: string[] }>;
+  await using cluster = await startCluster({ nodes: 3, machine: shop, ...PATIENT_NODE });
+  const client = await cluster.connect(PATIENT_CLIENT);
+  assert.is((await client.order({ items: ["2"] })) satisfies number, 2);
+  assert.is((await client.quote({ items: ["5"] })) satisfies number, 7);
+});
+
+// The compiler refuses these; JavaScript does not.
+const never = (async () => false) as never;
+const promising = (() => Promise.resolve(false)) as never;
+const pair = v.object({ a: v.string() });
+
+for (const [what, schema, input] of [
+  ["an async check", v.pipe(v.string(), v.check(never)), "x"],
+  ["a check that returns a promise", v.pipe(v.string(), v.check(promising)), "x"],
+  ["a nested check", v.object({ a: v.array(v.optional(v.pipe(v.string(), v.check(promising)))) }), { a: ["x"] }],
+  ["a forwarded check", v.pipe(pair, v.forward(v.check<{ a: string }>(never), ["a"])), { a: "x" }],
+  ["a custom schema", v.union([v.number(), v.custom(promising)]), "x"],
+  ["a transform", v.pipe(v.string(), v.transform(promising)), "x"],
+  ["a lazy async schema", v.lazy(() => v.pipeAsync(v.string(), v.checkAsync(never)) as never), "x"],
+  ["an async refinement of zod", z.string().refine(never), "x"],
+  ["an async morph of arktype", type("string").pipe(promising as () => unknown), "x"],
+] as const) {
+  test(`${what} is refused by the client, before the log, and in a query`, () => {
+    const host = hostOf(schema);
+    throwsCode(() => host.check(input), "InvalidInput", /must be synchronous/);
+    assert.match(host.refusal(input) ?? "", /^input of m\.put: .*must be synchronous/);
+    assert.match((host.ask(input) as { text: string }).text, /must be synchronous/);
+  });
+}
+
+test("the primary refuses it from a client that does not check, and the session goes on", async () => {
+  const listOf = (schema: Schema<string | number>) =>
+    defineMachine({
+      name: "list",
+      version: 1,
+      init: (): unknown[] => [],
+      commands: { add: command(schema, (items, item) => items.push(item)) },
+    });
+  const machine = listOf(v.union([v.number(), v.pipe(v.string(), v.check(never))]));
+  const options = { cluster: { a: "memory://a" }, transport: memory() };
+  const replica = await startReplica({ ...options, ...PATIENT_NODE, id: "a", machine, storage: memoryStorage() });
+  const client = await connect({ ...options, ...PATIENT_CLIENT, machine: listOf(v.any()) });
+  try {
+    const { code, message } = await client.add("x").catch((error) => error);
+    assert.is(code, "InvalidInput");
+    assert.match(message, "must be synchronous");
+    assert.is(await client.add(7), 1);
+  } finally {
+    await client.close();
+    await replica.stop();
+  }
+});
+
+test("input that does not reach the asynchronous part passes", () => {
+  const host = hostOf(v.object({ a: v.optional(v.pipe(v.string(), v.check(never))), b: v.custom(() => true) }));
+  host.check({ b: 1 });
+  assert.is(host.refusal({ b: 1 }), undefined);
+});
+
+test("logged commands of valibot schemas replay as they were answered", () => {
+  const host = hostOf(v.object({ a: v.pipe(v.string(), v.check(never)) }));
+  assert.ok(host.refusal({ a: "x" }));
+  assert.equal(host.execute({ a: "x" }), { type: "ok", value: { input: { a: "x" } } });
+  const text = `input of m.put at a: the schema's "string" refuses it`;
+  assert.equal(host.execute({ a: 1 }), { type: "failed", code: "InvalidInput", text });
+});
+
+test.run();

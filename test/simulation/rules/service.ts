@@ -1,8 +1,0 @@
-import type { Rule } from "../../../src/simulator/oracle/rule.ts";
-
-/** `load/stretch.ts` checks it. */
-export const service: Rule = {
-  number: 40,
-  statement: "Under steady load, every kind of call is served within its bound, and no session that renews is ended.",
-  watch: () => ({}),
-};
