@@ -5,4 +5,4 @@ export const JOB_LEVELS = {
 } as const;
 
 /** The version of the jobs machine in the release of `ROLLBACK_FLOOR`. */
-export const JOBS_FLOOR = 6;
+export const JOBS_FLOOR = 7;

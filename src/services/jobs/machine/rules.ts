@@ -1,13 +1,13 @@
 /**
  * How the versions of the machine differ. All run on the same tables and functions, which ask for a rule by its name
- * and never compare version numbers. A released version never changes; a recorded log in test/services/jobs holds each to its
+ * and never compare version numbers. A released version never changes; a recorded log in test/compat holds each to its
  * release.
  * @module
  */
 
-export type JobsVersion = 1 | 2 | 3 | 4 | 5 | 6 | 7;
+export type JobsVersion = 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8;
 
-export const NEWEST_VERSION: JobsVersion = 7;
+export const NEWEST_VERSION: JobsVersion = 8;
 
 /** The version that introduces each rule. */
 const FIRST_VERSIONS = {

@@ -119,6 +119,7 @@ const CODECS: Readonly<Record<JobsVersion, Codec>> = {
   5: CODEC_4,
   6: CODEC_4,
   7: CODEC_7,
+  8: CODEC_7,
 };
 
 export function* snapshotOf(state: Tables, version: JobsVersion): Generator<unknown> {
