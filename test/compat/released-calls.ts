@@ -29,19 +29,19 @@ const sinceOf = ({ revisions }) => revisions?.[0].since;
 /** By machine and version, a line for each call, with the fields of its input. */
 export function callsOf({ builtInMachines, withSystem, gatewaySchemas, commitSchema }): Record<string, string[]> {
   const versions = builtInMachines.flatMap(chainOf).flatMap(({ name, version, commands, queries }) => {
-    // A command that is unknown until the cluster has a feature belongs to that feature, not to the version.
+    // A command that is unknown until the cluster has a feature level belongs to that level, not to the version.
     // So does each of its later revisions.
     const revisions = Object.entries(commands).flatMap(([command, call]) =>
       (sinceOf(call) ? call.revisions : [{ handler: call }]).map((revision) => ({ ...revision, command })),
     );
-    const of = (feature) =>
+    const of = (level) =>
       revisions.flatMap(({ since, command, handler }) =>
-        since === feature ? linesOf("command", { [command]: handler }) : [],
+        since === level ? linesOf("command", { [command]: handler }) : [],
       );
-    const features = new Set(revisions.flatMap(({ since }) => since ?? []));
+    const levels = new Set(revisions.flatMap(({ since }) => since ?? []));
     return [
       [`${name} ${version}`, [...of(undefined), ...linesOf("query", queries)].sort()],
-      ...[...features].map((feature) => [`${name} ${version} with ${feature}`, of(feature).sort()]),
+      ...[...levels].map((level) => [`${name} ${version} at level ${level}`, of(level).sort()]),
     ];
   });
   // The system machine's versions share these schemas, so they describe its newest version only.

@@ -44,7 +44,7 @@ law(
     let runs = 0;
     for (let at = +seed; at < +seed + +handlers; at++) {
       const program = moves.generate(at);
-      const version = [7, 7, 6][at % 3];
+      const version = [8, 8, 7][at % 3];
       const run = (movesAt) => moves.run(program, jobsVersion(version), movesAt);
       const steady = await run(() => false);
       const where = `seed ${at} on version ${version}`;

@@ -8,6 +8,7 @@ import type { AnyMachine } from "../../../src/kernel/machine/definition.ts";
 import type { MachineHooks } from "../../../src/kernel/machine/parts.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import type { ReplicatedMachine } from "../../../src/kernel/protocol/machine.ts";
+import { ROLLBACK_FLOOR } from "../../../src/kernel/protocol/release.ts";
 import { realCoreFactory } from "../../../src/kernel/replica/core-factory.ts";
 import { CLIENT_SERVICES } from "../../../src/services/app/services.ts";
 import { withSystem } from "../../../src/services/gateway/assembly.ts";
@@ -47,9 +48,10 @@ export function realParts(plan: CampaignPlan): Parts {
   let workload: CampaignWorkload;
   const dryRunSlices = plan.newestBuild > 1 && plan.faults.includes(RESTARTED_IN_UPGRADE) ? LONG_DRY_RUN_SLICES : 0;
   let watched: AnyMachine | undefined;
-  // In a run with upgrades, the second build takes the built-in machines from version 1 to 2.
+  // In a run with upgrades, the second build raises the feature level and the version of each built-in machine.
+  const isOld = (build: number): boolean => build === 1 && plan.newestBuild > 1;
   const builtIn = (build: number, lockMachine: AnyMachine): AnyMachine[] =>
-    build === 1 && plan.newestBuild > 1
+    isOld(build)
       ? [lockMachine.previous!, kvVersion1, ...jobs.map(({ previous }) => previous!)]
       : [lockMachine, kv, ...jobs];
   const { addingBuild } = plan;
@@ -58,7 +60,8 @@ export function realParts(plan: CampaignPlan): Parts {
   // The builds before the one that adds a machine also lack the system machine, as the first release does.
   const machineOf = (build: number, lockMachine: AnyMachine, hooks?: MachineHooks): ReplicatedMachine => {
     const machines = [testerOf(testerVersion(build)), ...builtIn(build, lockMachine)];
-    if (addingBuild === undefined) return replicated(withSystem(machines), hooks);
+    const level = isOld(build) ? ROLLBACK_FLOOR.featureLevel : undefined;
+    if (addingBuild === undefined) return replicated(withSystem(machines, level), hooks);
     return replicated(adds(build) ? withSystem([added, ...machines]) : machines);
   };
   const parts: Parts = {
