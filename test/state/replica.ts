@@ -2,11 +2,13 @@
 import { inspect } from "node:util";
 import * as v from "valibot";
 import { decodeValue } from "../../src/kernel/protocol/codec/values.ts";
-import { OLDEST_VERSION } from "../../src/services/jobs/machine/lowest-version.ts";
 import type { Loose } from "../services/jobs/support.ts";
 
 export const JOBS = "viewstampJobs";
 export const SYSTEM = "~system";
+
+/** The first version of the jobs whose queries must still answer as they were released. */
+const FIRST_PINNED_QUERIES = 6;
 
 export interface Entry {
   /** A query, a snapshot and a restart are in no real log, but here they too have a place in the order. */
@@ -116,13 +118,13 @@ export class Replica {
     };
   }
 
-  /** Queries are in no real log, so a version of the jobs that no client works with may answer as the newest does. */
+  /** Queries are in no real log, so an old version of the jobs may answer as the newest does. */
   isObsoleteQuery({ kind, body }: Entry): boolean {
     if (kind !== "query") return false;
     const [machine, , input] = partsOf(body!);
     if (machine === SYSTEM && input?.body instanceof Uint8Array)
       return this.isObsoleteQuery({ kind, body: input.body } as Entry);
-    return machine === JOBS && this.router.find(JOBS).version < OLDEST_VERSION;
+    return machine === JOBS && this.router.find(JOBS).version < FIRST_PINNED_QUERIES;
   }
 
   snapshot(): Uint8Array[] {

@@ -2,5 +2,4 @@
 export const GATEWAY_LEVELS = {
   httpGateway: 1,
   plainLeases: 2,
-  answerBudget: 2,
 } as const;

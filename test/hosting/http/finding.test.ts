@@ -10,7 +10,6 @@ import { onPacedClock } from "../../harness/paced-clock.ts";
 import { until } from "../../harness/until.ts";
 import { clientOf } from "../../services/edge/support.ts";
 import { ids } from "../../services/jobs/support.ts";
-import { jobsVersion } from "../../services/jobs/versions.ts";
 import { afterwards, cleanUp } from "../../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
@@ -108,33 +107,6 @@ test("setting onEnd needs the right to write to the other queue, and ending a jo
   await own.cancel("q", (await own.add("q", 1)).id);
   assert.is((await own.counts("ended")).waiting, 1);
   assert.is(await codeOf(own.stepResult("hidden", "j", "s")), "Forbidden");
-});
-
-test("before the switch each new use is refused, and other calls go on", async () => {
-  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(6)] });
-  const jobs = await jobsOf(cluster);
-  const tags = ["a"];
-  const adds = [{}, { tags }, {}, { tags: undefined }].map((options) => codeOf(jobs.add("other", 1, options)));
-  assert.equal(await Promise.all(adds), ["ok", "WrongMachine", "ok", "ok"]);
-  for (const call of [
-    () => jobs.addMany("q", [{ data: 1, tags }]),
-    () => jobs.schedule("s", { queue: "q", everyMs: 1e9, tags }),
-    () => jobs.list("q", { tags }),
-    () => jobs.list("q", { awaits: "" }),
-    () => jobs.configure("q", { onEnd: "ended" }),
-    () => jobs.stepResult("q", "j", "s"),
-    () => clientOf(cluster).commit({ jobs: [{ queue: "q", data: 1, tags }] }),
-  ])
-    assert.is(await codeOf(call()), "WrongMachine", `${call}`);
-  await jobs.schedule("s", { queue: "other", everyMs: 1e9 });
-  jobs.work("q", async (job) => {
-    await Promise.all([job.waitFor("a"), job.waitFor("b")]);
-    return codeOf(job.child("c", "other", 1, { tags }));
-  });
-  await jobs.add("q", 1, { id: "j" });
-  await until("it is suspended", async () => (await jobs.get("q", "j"))?.awaits === "a");
-  for (const name of ["a", "b"]) await jobs.send("q", "j", name);
-  assert.is(await jobs.result("q", "j"), "WrongMachine");
 });
 
 test.run();

@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../mod.ts";
 import { edgeClient } from "../../../src/entry/edge.ts";
 import { connectJobs, viewstampJobs } from "../../../src/entry/jobs.ts";
+import { jobsCall } from "../../../src/hosting/http/api/jobs.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { until } from "../../harness/until.ts";
@@ -152,6 +153,37 @@ test("on version 5 of the machine every call asks for an upgrade", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(5)] });
   assert.is(await new Api(cluster.urls[0]!).outcome("POST /v1/jobs/q"), "501 WrongMachine");
   await rejection(edgeClient({ cluster: cluster.urls }).jobs.counts("q"), "WrongMachine");
+});
+
+test("on version 6, clients and workers are refused and change nothing", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(6)] });
+  const api = new Api(cluster.urls[0]!);
+  const { id } = await api.ok("POST /v1/jobs/q");
+  await using jobs = await connectJobs({ cluster: cluster.urls });
+  for (const client of [jobs, edgeClient({ cluster: cluster.urls }).jobs])
+    for (const call of [() => client.add("q", 0), () => client.cancelAll("q", "waiting"), () => client.get("q", id)])
+      assert.match((await rejection(call(), "WrongMachine")).message, "needs version 7");
+  const refusal = Promise.withResolvers();
+  const worker = jobs.work("q", () => refusal.resolve("the job has run"), { onError: refusal.resolve });
+  assert.is((await refusal.promise).code, "WrongMachine");
+  await worker.close({ graceMs: 0 });
+  assert.is(await api.outcome(`POST ${CALLS}/list`, { body: { queue: "q", tags: ["a"] } }), "501 WrongMachine");
+  assert.is(await api.ok(`POST ${CALLS}/cancelAll`, { body: { queue: "q", state: "waiting" } }), 1);
+});
+
+test("a command names the version that 0.15.0 gave it, so that a retry finds its stored answer on either release", () => {
+  for (const [name, input, version] of [
+    ["add", { queue: "q" }, 6],
+    ["add", { queue: "q", tags: ["a"] }, 7],
+    ["addMany", { queue: "q", jobs: [{}, { tags: ["a"] }] }, 7],
+    ["cancelMatching", { queue: "q", state: "waiting" }, 6],
+    ["cancelMatching", { queue: "q", state: "waiting", limit: 1 }, 7],
+    ["retryMatching", { queue: "q", state: "failed", limit: 1 }, 7],
+    ["configure", { queue: "q", onEnd: "ended" }, 7],
+    ["schedule", { name: "s", tags: ["a"] }, 7],
+    ["pruneBatch", { queue: "q", state: "done" }, 7],
+  ])
+    assert.equal(jobsCall(name, input), { machine: "viewstampJobs", name, input, version });
 });
 
 test.run();

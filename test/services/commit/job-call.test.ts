@@ -26,7 +26,6 @@ import { Cluster } from "../../hosting/http/cluster.ts";
 import { cleanUp } from "../../transports/recorder.ts";
 import { fail, rule } from "../jobs/journal-support.ts";
 import type { Loose } from "../jobs/support.ts";
-import { jobsVersion } from "../jobs/versions.ts";
 import { ledger } from "./ledger.ts";
 import { SESSION, SteppedMachines } from "./support.ts";
 
@@ -273,14 +272,6 @@ test("at the quota a call that stores is refused as the step's error, and one th
   ]);
   assert.equal(await app.jobs.result("q", id), ["QuotaExceeded", "deleted"]);
   assert.equal([await app.kv.get("more"), await app.kv.get("k0")], [undefined, undefined]);
-});
-
-test("before the switch a call is refused as the step's error", async () => {
-  const cluster = await Cluster.ready(["a"], { machines: [locks, kv, jobsVersion(6)] });
-  await using app = await open({ ...PATIENT_CLIENT, cluster: cluster.urls });
-  app.jobs.work("q", (job) => job.call("a", app.kv.increment, { key: "n" }).catch(String));
-  assert.match(await app.jobs.result("q", (await app.jobs.add("q", 0)).id), "job.call needs");
-  assert.is(await app.kv.get("n"), undefined);
 });
 
 function callBody(attempt: object, body: Uint8Array): Uint8Array {

@@ -407,7 +407,7 @@ test("jobs are added in bulk, counted, scheduled and pruned", async () => {
   );
 });
 
-for (const machine of [viewstampJobs, jobsVersion(6)])
+for (const machine of [viewstampJobs, jobsVersion(7)])
   test(`bulk calls span several batches in version ${machine.version}`, async () => {
     const { jobs } = edgeClient({ cluster: (await Cluster.ready(["a"], { machines: [machine] })).urls });
     const keyed = Array.from({ length: 1200 }, (_, at) => ({ data: 0, key: `${at % 600}` }));

@@ -23,7 +23,7 @@ test("thousands of adds at once share log entries", async () => {
   assert.equal([(await jobs.counts("q")).waiting, new Set(added.map(entryOf)).size], [3000, 4]);
 });
 
-for (const machine of [viewstampJobs, jobsVersion(6)])
+for (const machine of [viewstampJobs, jobsVersion(7)])
   test(`on version ${machine.version}, calls that wait their turn keep their order and their data`, async () => {
     await using world = await start({ machine });
     const jobs = await world.connect({ maxOutstanding: 4 });

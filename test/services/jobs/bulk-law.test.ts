@@ -2,13 +2,10 @@
 // calls run between its batches, and the reference reads every job's state after each.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { ViewstampError } from "../../../src/kernel/protocol/errors.ts";
 import { changeSelected } from "../../../src/services/jobs/client/bulk.ts";
-import { lowestVersion } from "../../../src/services/jobs/machine/lowest-version.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { seedsOf } from "./runs.ts";
 import { done, failed, type Loose, Replica } from "./support.ts";
-import { jobsVersion } from "./versions.ts";
 
 const WORKER = { host: "h", level: 4 };
 const CALLS = [
@@ -145,20 +142,6 @@ test("a cancel that its caller has abandoned stops marking jobs", () => {
     [replica.state.openCancels.size, ...jobs.map(({ id }) => replica.state.job("q", id).extras.enteredAt)],
     [0, undefined, undefined],
   );
-});
-
-test("before the switch, a bulk call changes no more jobs than it has found", async () => {
-  const replica = new Replica(jobsVersion(6));
-  for (let part = 0; part < 3; part++) addMany(replica, 1000, (at) => ({ key: `${at}` }));
-  const send = async (name: string, given: unknown) => {
-    const { version, input } = lowestVersion(name, given);
-    if (version > 6) throw new ViewstampError("WrongMachine", "the cluster runs version 6");
-    return callOn(replica, name, input);
-  };
-  const changed = async (command, state) => (await changeSelected(send, command, { queue: "q", state })).changed;
-  assert.is(await changed("cancelAll", "waiting"), 1000);
-  assert.is(await changed("retryAll", "cancelled"), 1000);
-  assert.equal([await changed("cancelAll", "blocked"), await changed("prune", "cancelled")], [2000, 2000]);
 });
 
 test.run();

@@ -7,10 +7,8 @@ import { builtInMachines } from "../../../src/hosting/host/machines.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { memory } from "../../../transports/memory.ts";
 import { test, until } from "../../harness/virtual-time.ts";
-import { hang, rule } from "./journal-support.ts";
-import { connect, World } from "./law/worlds.ts";
+import { rule } from "./journal-support.ts";
 import { done, failed, gate, ids, type Loose, Replica } from "./support.ts";
-import { jobsVersion } from "./versions.ts";
 
 const BOUND = 300_000;
 const check = (name: string, body) => rule(name, body, { handlerWaitMs: 0 });
@@ -43,21 +41,6 @@ for (const [what, [handler, options]] of Object.entries(HANDLERS))
       await app.advance(2 * BOUND);
       assert.is((await app.jobs.get("q", "next")).result, 1 + Math.min(endsAt, BOUND));
     });
-
-test("before version 7, close hands a job back and frees its key", async () => {
-  const world = new World();
-  const { jobs, engine } = connect(world, false, nothing, undefined, jobsVersion(6));
-  const story = async () => {
-    const worker = jobs.work("q", hang);
-    await jobs.add("q", 0, { key: "k" });
-    const { id } = await jobs.add("q", 0, { key: "k" });
-    await world.sleep(1);
-    await worker.close({ graceMs: 0 });
-    jobs.work("q", () => world.clock.elapsedMs);
-    return jobs.result("q", id);
-  };
-  assert.is((await world.finish(story(), engine)).value, 1);
-});
 
 const CLIENTS = {
   "a handle": async (options) => {

@@ -145,8 +145,6 @@ test("before the switch to version 7, a large value gets a clear refusal", async
   await using world = await start({ machine: jobsVersion(6) });
   const jobs = await world.connect();
   assert.match((await rejection(jobs.add("q", text("d")), "WrongMachine")).message, "needs version 7");
-  jobs.work("q", (job) => job.step("s", () => text("s")).catch(({ message }) => message));
-  assert.match(await jobs.result("q", (await jobs.add("q", 0)).id), "needs version 7");
 });
 
 test("the quota admits a whole value or none of it", async () => {
@@ -242,7 +240,7 @@ test("a command can use only a whole value of its own queue, and only once", () 
   assert.equal([read("q"), read("other")], [904, undefined]);
 });
 
-test("a worker of release 0.14.0 is never given a large value", () => {
+test("a worker of level 4 is never given a large value", () => {
   const replica = new Replica();
   const [old, current] = [4, 5].map((level) => ({ host: "h", level }));
   replica.add("large", { parts: stage(replica, "q", 5000) });

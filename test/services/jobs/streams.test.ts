@@ -9,7 +9,6 @@ import { sleep, test } from "../../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 import { DAY, fail, hang, rule } from "./journal-support.ts";
 import { gate, type Loose, Replica } from "./support.ts";
-import { jobsVersion } from "./versions.ts";
 
 const codeOf = (promise: Promise<unknown>) => promise.then(undefined, ({ code }) => code);
 const tokens = (count: number, length = 0) => Array.from({ length: count }, (_, n) => `t${n} `.padEnd(length, "x"));
@@ -325,18 +324,6 @@ test("the events end at the request's signal, also if the caller has kept no ref
   assert.is((await text).trim(), ":");
 });
 
-test("before the switch, a stream step fails without calling its source, and reading is refused", async () => {
-  await using world = await start({ machine: jobsVersion(6) });
-  const jobs = await world.connect();
-  let calls = 0;
-  jobs.work("q", (job) => codeOf(job.stream("s", () => [++calls])));
-  await jobs.add("q", 0, { id: "j" });
-  assert.equal(
-    [await jobs.result("q", "j"), await codeOf(jobs.read("q", "j").next()), calls],
-    ["WrongMachine", "WrongMachine", 0],
-  );
-});
-
 test("with a small maxBodyBytes, batches and pages still fit", async () => {
   await using world = await start({ maxBodyBytes: 8192 });
   const jobs = await world.connect();
@@ -368,7 +355,7 @@ test("a reader whose client closes does not take a part for the whole", async ()
   rest.open();
 });
 
-test("a worker of release 0.14.0, which would replay a stream step as undefined, is not given its job", () => {
+test("a worker of level 4, which would replay a stream step as undefined, is not given its job", () => {
   const replica = new Replica();
   const [old, current] = [4, 5].map((level) => ({ host: "h", level }));
   replica.add("j");

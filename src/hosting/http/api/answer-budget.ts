@@ -1,14 +1,12 @@
 /**
- * The fields that version 2 of the gateway adds to an idempotency key: the budget for stored answers, and the caller's
+ * The fields that a node adds to an idempotency key: the budget for stored answers, and the caller's
  * acknowledgements (docs/reference/http-api.md#retries).
  * @module
  */
 
 import type { HttpRequest } from "../../../kernel/protocol/http.ts";
-import { featureLevel } from "../../../kernel/protocol/machine-versions.ts";
 import type { HttpNode } from "../../../kernel/replica/monitor.ts";
 import { type AnswerAck, MAX_ACKS, type RetryKey } from "../../../services/gateway/calls.ts";
-import { GATEWAY_LEVELS } from "../../../services/gateway/levels.ts";
 import { invalidInput } from "../errors.ts";
 import { percentDecoded } from "./request.ts";
 
@@ -26,10 +24,8 @@ export class AnswerBudget {
     this.#node = node;
   }
 
-  /** Empty until this node knows that the cluster runs version 2. */
   async fieldsFor({ headers }: HttpRequest): Promise<Pick<RetryKey, "budgetBytes" | "acks">> {
     const acks = acksIn(headers.get("Idempotency-Ack") ?? "");
-    if (featureLevel(this.#node.local.versions()) < GATEWAY_LEVELS.answerBudget) return {};
     const now = this.#node.environment.now();
     if (this.#cached === undefined || this.#cached.until <= now)
       this.#cached = { until: now + QUOTA_CACHE_MS, bytes: this.#budgetBytes() };

@@ -10,8 +10,9 @@ import { hasCode } from "../../../kernel/protocol/errors.ts";
 import { type HttpReply, jsonReply } from "../../../kernel/protocol/http.ts";
 import { parseDate } from "../../../services/jobs/client/dates.ts";
 import { scheduleInputOf } from "../../../services/jobs/client/timings.ts";
+import { type CallName, JOB_CALLS } from "../../../services/jobs/machine/call-table.ts";
 import type { FoundSchedule, ScheduleInput, ScheduleSpec } from "../../../services/jobs/machine/calls.ts";
-import { lowestVersion } from "../../../services/jobs/machine/lowest-version.ts";
+import { lowestVersion, OLDEST_VERSION } from "../../../services/jobs/machine/lowest-version.ts";
 import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
 import { JOB_OPTIONS, SCHEDULE_FIELDS } from "../../../services/jobs/machine/options.ts";
 import { invalidInput } from "../errors.ts";
@@ -20,6 +21,12 @@ import { jobsInputOf, sendLarge } from "./large-values.ts";
 import { inputOf, nameOf, parametersOf } from "./request.ts";
 
 const JOB_FIELDS = ["data", ...JOB_OPTIONS];
+
+/**
+ * A stored answer is found by the bytes of its command, and a retry may reach a node of another release. So the version
+ * that a command names never rises.
+ */
+const OLDEST_OF_COMMANDS = 6;
 
 export async function addJob(caller: ApiCaller, rest: string): Promise<HttpReply> {
   const queue = nameOf(rest, parametersOf(caller.request, ["queue"]), "queue");
@@ -48,7 +55,8 @@ export async function putSchedule(caller: ApiCaller, rest: string): Promise<Http
 
 /** The call in the lowest version that has it, so that a cluster with an older one answers `WrongMachine`. */
 export function jobsCall(name: string, input: unknown, minVersion: number = 1): Call {
-  const lowest = lowestVersion(name, input);
+  const isCommand = JOB_CALLS[name as CallName]?.kind === "command";
+  const lowest = lowestVersion(name, input, isCommand ? OLDEST_OF_COMMANDS : OLDEST_VERSION);
   return { machine: viewstampJobs.name, name, input: lowest.input, version: Math.max(minVersion, lowest.version) };
 }
 

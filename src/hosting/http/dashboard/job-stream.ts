@@ -3,7 +3,7 @@
  * @module
  */
 
-import { hasCode, MachineError } from "../../../kernel/protocol/errors.ts";
+import { MachineError } from "../../../kernel/protocol/errors.ts";
 import { previewOf } from "../../../services/jobs/client/describing.ts";
 import { valuesOf } from "../../../services/jobs/client/stream-events.ts";
 import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
@@ -21,7 +21,7 @@ export async function readStreamTexts(caller: Caller, input: Calls["stream"][0])
     page = await caller.query(viewstampJobs.name, "read", input, 7);
   } catch (error) {
     // The job's page already says that the job is gone or dropped.
-    if (error instanceof MachineError || hasCode(error, "WrongMachine")) return NO_STREAM;
+    if (error instanceof MachineError) return NO_STREAM;
     throw error;
   }
   if (page === undefined) return { ...NO_STREAM, keep: Number.MAX_SAFE_INTEGER, position: input.after };

@@ -181,7 +181,6 @@ export async function readStep(caller: Caller, step: StepRef): Promise<Calls["st
 
 /** `undefined` if it is gone. A stream's values have their own panel, so the node never collects them. */
 async function resultOf(caller: Caller, step: StepRef): Promise<StepResult | undefined> {
-  if ((await caller.versionOf(MACHINE)) < 7) return { value: await caller.query(MACHINE, "stepResult", step, 4) };
   try {
     return await caller.query(MACHINE, "readStep", step, 7);
   } catch (error) {

@@ -29,8 +29,6 @@ export interface AttemptControl {
   readonly locks: HandlerLocks;
   readonly stragglers: Stragglers;
   readonly owner: WorkerControl;
-  /** Whether the worker took the job in version 5 or later. Version 4 refuses `cleanup` and `outer`. */
-  readonly hasVersion5: boolean;
   /** As for a `Scope`. */
   readonly order: number;
   /** `Infinity` if there is none. */
@@ -62,8 +60,6 @@ export interface WorkerControl {
   readonly handler: (job: DurableJob) => unknown;
   readonly errorClasses: readonly ErrorClass[];
   readonly isClosing: boolean;
-  /** As of the last reply, so the switch may have come since. */
-  readonly hasVersion7: boolean;
   /** Whether so little of the grace period is left that a new step might be cut off. */
   readonly isHandingBack: boolean;
   progressed(job: Job, progress: Captured): void;

@@ -83,7 +83,6 @@ export class Attempt implements AttemptControl {
   readonly owner: AttemptOwner;
   readonly session: SessionId;
   readonly taken: WorkReply["jobs"][number];
-  readonly hasVersion5: boolean;
   readonly order: number = nextOrder();
   readonly locks: HandlerLocks = new HandlerLocks({ isOpen: false });
   readonly stragglers: Stragglers;
@@ -107,8 +106,7 @@ export class Attempt implements AttemptControl {
    */
   #state: "live" | "stopping" | "aborted" | "ended" = "live";
 
-  constructor(owner: AttemptOwner, session: SessionId, taken: Attempt["taken"], hasVersion5: boolean) {
-    this.hasVersion5 = hasVersion5;
+  constructor(owner: AttemptOwner, session: SessionId, taken: Attempt["taken"]) {
     this.owner = owner;
     this.session = session;
     this.taken = taken;
@@ -406,7 +404,7 @@ export class Attempt implements AttemptControl {
    */
   #lostResult(thrown: unknown): void {
     const error = textOf(thrown instanceof ViewstampError ? thrown.message : thrown);
-    const fails = this.owner.hasVersion7 && ((this.#run.link?.received ?? 0) > 0 || this.taken.steps !== undefined);
+    const fails = (this.#run.link?.received ?? 0) > 0 || this.taken.steps !== undefined;
     const { id } = this.taken;
     this.#report({ ok: true, error });
     const reason = fails

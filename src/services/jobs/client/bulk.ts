@@ -2,7 +2,6 @@
  * Retries, cancels or deletes the jobs of a state, one batch after the other.
  * @module
  */
-import { hasCode } from "../../../kernel/protocol/errors.ts";
 import { printable } from "../../../kernel/util/printable.ts";
 import type { JobCounts, JobFilter, JobState } from "../machine/calls.ts";
 import type { MatchingReply } from "../machine/control-calls.ts";
@@ -26,17 +25,13 @@ type Change = (...call: Parameters<typeof changeAll>) => Promise<Omit<MatchingRe
 
 /** Like `changeAll`, for a caller that itself reports the jobs that a retry has skipped. */
 export const changeSelected: Change = async (send, command, selection) => {
-  const total = await changeInBatches(send, command, selection).catch((error: unknown) => {
-    if (hasCode(error, "WrongMachine") && !isFiltered(selection)) return changeByCount(send, command, selection);
-    throw error;
-  });
+  const total = await changeInBatches(send, command, selection);
   if (command !== "retryAll" || total.skipped === 0) return { ...total, skipped: 0 };
   // A job may have been retried with its parent, or by another client. A failed count must not fail the call.
   return { ...total, skipped: Math.min(total.skipped, await countOf(send, selection).catch(() => Infinity)) };
 };
 
 const changeInBatches: Change = async (send, command, selection) => {
-  // With a limit the call needs version 7. Version 6 would go on to cancel every job that its cancels unblock.
   const input = isFiltered(selection) || command === "prune" ? selection : { ...selection, limit: MAX_BATCH };
   // These states are sorted by a date that can be brought forward, which moves a job behind the cursor.
   const mayMiss = selection.state === "delayed" || selection.state === "blocked";
@@ -53,20 +48,6 @@ const changeInBatches: Change = async (send, command, selection) => {
     } else after = reply.next;
   } while (after !== undefined);
   return total;
-};
-
-/** For version 6. Jobs may enter the state as fast as they leave it, so this stops at the number that it found. */
-const changeByCount: Change = async (send, command, selection) => {
-  const found = await countOf(send, selection);
-  let changed = 0;
-  // The command is sent even for no job, so that a state which it does not take is refused.
-  do {
-    const limit = Math.min(MAX_BATCH, found - changed || 1);
-    const more = (await send(command, command === "prune" ? selection : { ...selection, limit })) as number;
-    if (more === 0) break;
-    changed += more;
-  } while (changed < found);
-  return { changed, skipped: Math.max(0, found - changed) };
 };
 
 async function countOf(send: Send, { queue, state }: Selection): Promise<number> {

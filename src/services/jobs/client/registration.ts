@@ -24,21 +24,9 @@ export class Registration {
   /** A call has failed, so the machine may have begun attempts that the worker has not received. */
   mayHaveMissedJobs = false;
   hasSentSalt = false;
-  /** The machine's, as of the last reply. */
-  version = 0;
-  sentLevel: number | undefined;
 
   constructor(session: SessionId) {
     this.session = session;
-  }
-
-  /** Earlier versions of the machine refuse level 5. */
-  get level(): 4 | 5 {
-    return this.version >= 7 ? 5 : 4;
-  }
-
-  get hasNewLevel(): boolean {
-    return this.level !== (this.sentLevel ?? this.level);
   }
 
   /** The tokens of the attempts that the machine should still have. */
@@ -54,7 +42,7 @@ export class Registration {
     for (const report of [...this.reports, ...later]) {
       bytes += report.bytes;
       if (outcomes.length === MAX_BATCH || (bytes > maxBytes && outcomes.length > 0)) break;
-      outcomes.push(this.version >= 7 ? report.outcome : withOneAwaitedName(report.outcome));
+      outcomes.push(report.outcome);
     }
     return outcomes;
   }
@@ -70,10 +58,4 @@ export class Registration {
     }
     return taken;
   }
-}
-
-function withOneAwaitedName(outcome: AttemptOutcome): AttemptOutcome {
-  if (outcome.next?.type !== "suspend") return outcome;
-  const { alsoAwaits, ...next } = outcome.next;
-  return { ...outcome, next };
 }

@@ -19,6 +19,8 @@ import { SuspendedRuns } from "./suspended-runs.ts";
 import type { Captured } from "./values.ts";
 import type { DurableJob, Job, WorkOptions } from "./work-types.ts";
 
+/** Tells the machine which jobs this worker can run (docs/internals/jobs.md). */
+const WORKER_LEVEL = 5;
 /** A closing worker gives up after this many refusals in a row. Its attempts then end with the session. */
 const MAX_REFUSALS_WHILE_CLOSING = 7;
 /** Each handler that outlives its time limit holds memory. Beyond this many, they keep their concurrency slots. */
@@ -185,10 +187,6 @@ export class Worker implements AttemptOwner {
     return this.#phase !== "working";
   }
 
-  get hasVersion7(): boolean {
-    return (this.#registration?.version ?? 0) >= 7;
-  }
-
   get isHandingBack(): boolean {
     return this.#phase === "handingBack";
   }
@@ -201,7 +199,7 @@ export class Worker implements AttemptOwner {
   get #hasReasonToCall(): boolean {
     const registration = this.#registration;
     if (registration === undefined || this.#isWoken || registration.reports.length > 0) return true;
-    if (this.suspended.wakes.length > 0 || registration.hasNewLevel) return true;
+    if (this.suspended.wakes.length > 0) return true;
     return this.isClosing ? registration.attempts.size === 0 : !registration.isIdle && this.#freeSlots > 0;
   }
 
@@ -217,8 +215,8 @@ export class Worker implements AttemptOwner {
   async #run(): Promise<void> {
     for (let retries = 0; ;) {
       while (!this.#hasReasonToCall) await this.#nextChange();
-      // Waiting lets the outcomes of other attempts join the call. A new level must precede the handlers' commands.
-      const isUrgent = this.#expectation === "expecting" || this.#registration?.hasNewLevel;
+      // Waiting lets the outcomes of other attempts join the call.
+      const isUrgent = this.#expectation === "expecting";
       if (!isUrgent && this.#registration?.attempts.size !== 0) await afterIteration(this.connection);
       // A handler that ends on its signal need not keep its key.
       else if (this.keptKeys.tokens?.length) await afterIteration(this.connection);
@@ -271,8 +269,6 @@ export class Worker implements AttemptOwner {
     if (client.session !== session || this.#registration !== registration) return;
     if (input.leave) this.#registration = undefined;
     if (reply.kept !== undefined) this.keptKeys.left(this.connection, session, input, reply.kept);
-    registration.version = reply.version ?? registration.version;
-    registration.sentLevel = input.level;
     registration.mayHaveMissedJobs = false;
     registration.isIdle = reply.isIdle;
     if (input.salt !== undefined) registration.hasSentSalt = true;
@@ -280,7 +276,7 @@ export class Worker implements AttemptOwner {
     if (reply.jobs.length > 0) this.#expectation = "none";
     else if (isExpecting) this.#expectation = "missed";
     if (this.#phase === "stopped") return;
-    for (const job of reply.jobs) this.#start(registration, new Attempt(this, session, job, reply.version! >= 5));
+    for (const job of reply.jobs) this.#start(registration, new Attempt(this, session, job));
     for (const [token, length] of reply.journals ?? []) attempts.get(token)?.journalGrew(length);
     for (const token of reply.cancelled) attempts.get(token)?.stop();
     if (reply.isHeldBack)
@@ -321,7 +317,7 @@ export class Worker implements AttemptOwner {
     const { batchBytes, host } = this.connection;
     const { attempts, reports, progress } = registration;
     const { wakes } = this.suspended;
-    const keeps = registration.version >= 7 ? this.keptKeys.tokens : undefined;
+    const keeps = this.keptKeys.tokens;
     const outcomes = registration.firstOutcomes(batchBytes, wakes);
     return {
       queue: this.queue,
@@ -335,7 +331,7 @@ export class Worker implements AttemptOwner {
       ...(this.isClosing && { leave: attempts.size === 0 && outcomes.length === reports.length + wakes.length }),
       ...(keeps && { keeps }),
       host,
-      level: registration.level,
+      level: WORKER_LEVEL,
       ...(!registration.hasSentSalt && { salt: this.connection.timers.randomId() }),
       ...(progress.size > 0 && { progress: registration.takeProgress(batchBytes / 2) }),
     };

@@ -174,7 +174,8 @@ export interface CallDeclaration {
   /** The first version of the machine that has the call. */
   readonly since: JobsVersion;
   /**
-   * The fields that versions after `OLDEST_VERSION` have added. A path such as `outcomes.next.ms` leads through arrays.
+   * The fields that versions after `OLDEST_VERSION` have added. A path such as `jobs.tags` leads through arrays. A
+   * command of the HTTP API keeps its older fields here too, because the version is part of a request's identity.
    */
   readonly later?: Readonly<Record<string, JobsVersion>>;
   /** The parameters of the clients' method, as names of the input's fields. Without them, there is no method. */
@@ -215,8 +216,8 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   runSchedule: { kind: "command", since: 2, args: ["name"] },
   unschedule: { kind: "command", since: 1, args: ["name"] },
 
-  work: { kind: "command", since: 1, later: { keeps: 7, "outcomes.next.alsoAwaits": 7 } },
-  journal: { kind: "command", since: 3, later: { "records.job.tags": 7, "records.streamed": 7 } },
+  work: { kind: "command", since: 1 },
+  journal: { kind: "command", since: 3 },
   stream: { kind: "command", since: 7 },
   step: { kind: "command", since: 2 },
   fire: { kind: "command", since: 1 },
@@ -232,7 +233,6 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   list: {
     kind: "query",
     since: 1,
-    later: { tags: 7, awaits: 7 },
     args: QUEUE,
     options: ["state", "after", "limit", "newestFirst", "search", ...LIST_FILTERS],
   },

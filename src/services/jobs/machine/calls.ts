@@ -496,8 +496,6 @@ export interface FoundSchedule {
   readonly schedule: ScheduleInfo | undefined;
   /** From version 7. A digest of what was declared, which the firing of a slot does not change. */
   readonly fingerprint?: string | undefined;
-  /** Always set. Clients of release 0.14.0 give `madeBy` only if it is. */
-  readonly tracksSchedules?: true;
 }
 
 /** A schedule whose next slot has come. */

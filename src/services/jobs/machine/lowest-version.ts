@@ -6,14 +6,14 @@ import type { VersionedInput } from "../../../kernel/machine/definition.ts";
 import { type CallName, JOB_CALLS } from "./call-table.ts";
 
 /** The oldest version that clients work with. Older ones only replay their logs. */
-export const OLDEST_VERSION = 6;
+export const OLDEST_VERSION = 7;
 
-export function lowestVersion(name: string, input: unknown): VersionedInput {
+export function lowestVersion(name: string, input: unknown, oldest: number = OLDEST_VERSION): VersionedInput {
   const { since = 0, later } = JOB_CALLS[name as CallName] ?? {};
-  let version: number = Math.max(OLDEST_VERSION, since);
+  let version: number = Math.max(oldest, since);
   for (const path in later) {
     const fields = path.split(".");
-    // Every step's record passes through here, so an object is copied only if it changes.
+    // Every added job passes through here, so an object is copied only if it changes.
     const visit = (value: unknown, depth: number): unknown => {
       if (Array.isArray(value)) {
         const items = value.map((item) => visit(item, depth));

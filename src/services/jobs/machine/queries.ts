@@ -218,7 +218,7 @@ export function findSchedule(tables: Tables, name: string, ctx: QueryContext): F
     date: wholeDateOf(ctx),
     schedule: isVisible ? scheduleInfoOf(row) : undefined,
     ...(isVisible && tables.rules.checksEdits && { fingerprint: declarationFingerprintOf(row) }),
-    tracksSchedules: true,
+    ...(!tables.rules.omitsTrackingFlag && { tracksSchedules: true }),
   };
 }
 

@@ -79,6 +79,8 @@ const FIRST_VERSIONS = {
   replacesInBackoff: 6,
   /** A schedule records the call that made it, and a slot that is due survives an edit and counts as waiting. */
   tracksSchedules: 6,
+  /** The reply of `getSchedule` lacks the field `tracksSchedules`, which no client reads. */
+  omitsTrackingFlag: 8,
   /** An `at` that is a date in seconds is refused. */
   refusesSeconds: 6,
   /** A queue has a retry policy, which applies where a job has none of its own. */

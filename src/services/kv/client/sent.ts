@@ -29,8 +29,8 @@ export function sentWrites<Writes = KvTransaction["writes"]>(writes: Writes): Wr
 }
 
 /**
- * In `put` and `increment`, only `neverEarly: true` needs feature level 7. That is never left out. A cluster that holds
- * its upgrade back, and a machine that extends `kv`, refuse the field whatever its value.
+ * A machine that extends `kv` refuses `neverEarly` in `put` and `increment` whatever its value, so the field is sent only
+ * if it asks for something.
  */
 export function withoutIdleNeverEarly(input: unknown): unknown {
   if (typeof input !== "object" || input === null || !("neverEarly" in input)) return input;

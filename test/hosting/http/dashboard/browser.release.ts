@@ -216,7 +216,7 @@ inBrowser("shows hostile names as text", async () => {
   await row(page, "WWW").waitFor({ state: "detached" });
 });
 
-for (const machine of [viewstampJobs, jobsVersion(6)]) {
+for (const machine of [viewstampJobs, jobsVersion(7)]) {
   inBrowser(`leads from the overview to a failed job and retries it, on version ${machine.version}`, async () => {
     const cluster = await Cluster.ready(["a"], { ...CALM, machines: [machine] });
     const jobs = await jobsOf(cluster);
@@ -243,7 +243,7 @@ for (const machine of [viewstampJobs, jobsVersion(6)]) {
     await page.getByRole("link", { name: "mail" }).click();
     await change(page, "Add job…");
     await page.getByText("3 jobs on page 1").waitFor();
-    assert.is(await page.getByRole("button", { name: "Pause group…" }).count(), Number(machine.version > 5));
+    assert.is(await page.getByRole("button", { name: "Pause group…" }).count(), 1);
     await page.getByLabel("Part of an id").fill("come/a");
     await page.getByText("1 job on page 1").waitFor();
     await page.getByLabel("States").getByText("delayed").click();

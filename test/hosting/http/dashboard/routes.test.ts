@@ -320,7 +320,7 @@ test("invalid requests are refused", async () => {
   assert.is((await call("steal", { name: "a", newestToken: "1" }, { Origin: "https://other.example" })).status, 403);
 });
 
-for (const machine of [viewstampJobs, jobsVersion(6)])
+for (const machine of [viewstampJobs, jobsVersion(7)])
   test(`a schedule is edited in version ${machine.version}`, async () => {
     const cluster = await Cluster.ready(["a"], { machines: [machine] });
     const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];

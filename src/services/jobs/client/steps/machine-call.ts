@@ -18,9 +18,6 @@ import { explained } from "../argument-checks.ts";
 import { type AttemptControl, fenced } from "../attempt-control.ts";
 import { harmless } from "../stray-rejections.ts";
 
-const NOT_UPGRADED =
-  "job.call needs feature level 7, and nothing was changed; run `viewstamp status` to see what the upgrade waits for";
-
 /** A command with a copy of its input. */
 export interface EncodedCommand extends Command {
   readonly body: Uint8Array;
@@ -98,7 +95,6 @@ function asOwnError(error: unknown, { machine, name }: Command): unknown {
   if (error instanceof MachineError) return machine.client?.errorOf?.(error) ?? error;
   if (!(error instanceof ViewstampError)) return error;
   const { code, message, cause, data, outcomeUnknown } = error;
-  const isOld = code === "WrongMachine" && message.includes(`"${SYSTEM_MACHINE}"`);
-  const text = isOld ? NOT_UPGRADED : message.replace(`${SYSTEM_MACHINE}.${JOB_CALL}`, () => `${machine.name}.${name}`);
+  const text = message.replace(`${SYSTEM_MACHINE}.${JOB_CALL}`, () => `${machine.name}.${name}`);
   return new ViewstampError(code, text, { cause, data, outcomeUnknown });
 }

@@ -255,8 +255,8 @@ export class StepTries {
   }
 
   #nesting(call: Call, bytes: number): { readonly isNested: true; readonly outer?: string } {
-    const { hasVersion5, owner } = this.#attempt;
-    const outer = this.#owner.replay.hasUndo && hasVersion5 ? call.scopes.find(isTry)?.name : undefined;
+    const { owner } = this.#attempt;
+    const outer = this.#owner.replay.hasUndo ? call.scopes.find(isTry)?.name : undefined;
     // With a small `maxBodyBytes`, a large result may leave no space for the name, so we then leave the name out.
     const fits = outer !== undefined && bytes + 3 * outer.length <= owner.connection.batchBytes;
     return { isNested: true, ...(fits && { outer }) };

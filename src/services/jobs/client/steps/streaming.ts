@@ -6,7 +6,7 @@
 import { isTransient } from "../../../../kernel/client/retry.ts";
 import { encodeValue } from "../../../../kernel/protocol/codec/values.ts";
 import type { Timer } from "../../../../kernel/protocol/environment.ts";
-import { hasCode, ViewstampError } from "../../../../kernel/protocol/errors.ts";
+import { ViewstampError } from "../../../../kernel/protocol/errors.ts";
 import { invalidOption } from "../../../../kernel/protocol/option-checks.ts";
 import { MAX_STREAM_VALUE_BYTES } from "../../machine/limits.ts";
 import type { StreamInput } from "../../machine/stream-calls.ts";
@@ -51,8 +51,6 @@ export class Streams {
     const onAbort = (): void => void (scope.timeout && writer.takeBack());
     own?.addEventListener("abort", onAbort);
     try {
-      // The source may cost money, so an empty batch first finds out whether the cluster takes streams yet.
-      if (!attempt.owner.hasVersion7) await writer.probe();
       const iterable = await source({ signal: own ?? attempt.job.signal });
       // A text is iterable too, but the source has then surely meant something else.
       if (
@@ -140,13 +138,6 @@ class StreamTry {
     this.#sendIfDue();
   }
 
-  async probe(): Promise<void> {
-    await this.#streams
-      .send({ step: this.#scope.name, sent: 0, size: 0 }, () => this.#attempt.holdsJob)
-      .catch((error: unknown) => this.#refused(error));
-    this.#check();
-  }
-
   /** Waits until one more batch has been stored. */
   async flush(): Promise<void> {
     await (this.#sending ??= this.#sendBatch());
@@ -226,6 +217,6 @@ class StreamTry {
     if ((this.#takenBack ?? this.#scope.timeout) !== undefined) return;
     this.#failure = { error };
     if (error instanceof ViewstampError && Object(error.data).isQuota !== undefined) this.unstorable = error;
-    else if (!hasCode(error, "WrongMachine")) this.#attempt.giveUp(harmless(error as Error));
+    else this.#attempt.giveUp(harmless(error as Error));
   }
 }

@@ -17,14 +17,14 @@ export interface Verdict extends Pick<AttemptOutcome, "forgets" | "cleanup"> {
   readonly warning?: readonly [subject: string, error: Error];
 }
 
-export function verdictOn(error: unknown, replay: Replay | undefined, { taken, hasVersion5 }: AttemptControl): Verdict {
+export function verdictOn(error: unknown, replay: Replay | undefined, { taken }: AttemptControl): Verdict {
   if (replay === undefined) return { isFinal: isPermanent(error) };
   const chain = chainOf(error);
   const failures = replay.failuresIn(chain);
   const isUnstorable = ({ record }: Entry): boolean => record.fault === "unstorable" || record.fault === "full";
   const isFinal = isPermanent(error) || failures.some(isUnstorable);
   const forgets = replay.forgottenBy(chain);
-  const cleanup = hasVersion5 ? replay.cleanupBefore(chain, forgets) : [];
+  const cleanup = replay.cleanupBefore(chain, forgets);
   const unused = failures.find(({ promise }) => !promise.isUsed);
   const verdict = { isFinal, forgets, cleanup, ...(unused && { hint: neverUsed(unused.record.name) }) };
   const divergence = replay.divergenceIn(chain);
