@@ -167,8 +167,8 @@ test("on version 6, clients and workers are refused and change nothing", async (
   const worker = jobs.work("q", () => refusal.resolve("the job has run"), { onError: refusal.resolve });
   assert.is((await refusal.promise).code, "WrongMachine");
   await worker.close({ graceMs: 0 });
-  assert.is(await api.outcome(`POST ${CALLS}/list`, { body: { queue: "q", tags: ["a"] } }), "501 WrongMachine");
-  assert.is(await api.ok(`POST ${CALLS}/cancelAll`, { body: { queue: "q", state: "waiting" } }), 1);
+  assert.is(await api.outcome(`${CALLS}/list`, { body: { queue: "q", tags: ["a"] } }), "501 WrongMachine");
+  assert.is(await api.ok(`${CALLS}/cancelAll`, { body: { queue: "q", state: "waiting" } }), 1);
 });
 
 test("a command names the version that 0.15.0 gave it, so that a retry finds its stored answer on either release", () => {
