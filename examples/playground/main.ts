@@ -7,10 +7,20 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
-import { build } from "esbuild";
+import { build, type Plugin } from "esbuild";
 
 const { values } = parseArgs({ options: { build: { type: "boolean" }, port: { type: "string", default: "7080" } } });
 const pathOf = (file: string): string => fileURLToPath(new URL(file, import.meta.url));
+
+/** Lets a copy of this folder find the decoders for cluster/wire.ts. A clone has their source, and the tarball a build. */
+const packageDecoders: Plugin = {
+  name: "the package's decoders",
+  setup({ onResolve }) {
+    const main = import.meta.resolve("viewstamp");
+    const file = main.endsWith(".ts") ? "src/entry/playground-decoders.ts" : "entry/playground-decoders.js";
+    onResolve({ filter: /\/playground-decoders\.ts$/ }, () => ({ path: fileURLToPath(new URL(file, main)) }));
+  },
+};
 
 async function bundle(file: string, define: Record<string, string> = {}): Promise<string> {
   const { outputFiles } = await build({
@@ -20,7 +30,9 @@ async function bundle(file: string, define: Record<string, string> = {}): Promis
     target: "es2024",
     // Only a node that listens on a socket loads these.
     external: ["node:*"],
-    define,
+    // Only a node that starts a thread asks for its own file.
+    define: { ...define, "import.meta.url": "undefined" },
+    plugins: [packageDecoders],
     write: false,
   });
   return outputFiles[0]!.text;
