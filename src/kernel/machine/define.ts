@@ -183,6 +183,7 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   "calendar",
   "queues",
   "checks",
+  "indexes",
   ...optionalFunctions,
 ]);
 
@@ -246,6 +247,7 @@ function checkDefinition(definition: Unchecked): void {
   checkTimeParts(of, definition);
   checkCalls(of, definition["commands"], definition["queries"] ?? {});
   checkPrevious(of, definition);
+  checkIndexes(of, definition["indexes"]);
   const { checks = {} } = definition;
   demand(
     isRecord(checks) && Object.values(checks).every((isOn) => typeof isOn === "boolean"),
@@ -260,6 +262,21 @@ function checkTimeParts(of: string, { calendar = false, deadline, calendarDeadli
   const both = ((deadline ?? calendarDeadline) === undefined) === (tick === undefined);
   const name = calendarDeadline === undefined ? "deadline" : "calendarDeadline";
   demand(both, `${of} has only one of ${name} and tick; they need each other`);
+}
+
+function checkIndexes(of: string, indexes: unknown): void {
+  if (indexes === undefined) return;
+  const usage = `indexes of ${of} must give each table's functions by name, as in { lots: { bySeller } }`;
+  demand(isRecord(indexes), usage);
+  for (const [table, named = {}] of Object.entries(indexes)) {
+    demand(isRecord(named), usage);
+    const functions = Object.values(named);
+    demand(
+      functions.every((one) => typeof one === "function"),
+      usage,
+    );
+    demand(new Set(functions).size === functions.length, `the indexes of "${table}" of ${of} have one function twice`);
+  }
 }
 
 function checkClientParts(of: string, parts: unknown): void {

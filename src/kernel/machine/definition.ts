@@ -8,6 +8,7 @@ import type { Gauge } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
 import type { NameCheck, NamesCheck, Refused } from "./names.ts";
+import type { IndexOf, Table } from "./table.ts";
 
 export type { Gauge, NamePattern };
 
@@ -246,10 +247,26 @@ export interface ClientParts {
   readonly methods?: (core: never) => object;
 }
 
+/** For each table of a state, the functions of its indexes by name. */
+export type Indexes<State> = {
+  readonly [Name in keyof State]?: State[Name] extends Table<infer _Key, infer Row>
+    ? Readonly<Record<string, IndexOf<Row>>>
+    : never;
+};
+
 /** The parts of a machine other than its name, version and calls. */
 export interface MachineParts<State, Notice, Previous> {
   /** Returns the empty state, which must be an object and the same on every replica. */
   readonly init: () => State;
+  /**
+   * The indexes of the state's tables, as in `{ lots: { bySeller } }`, which `lots.by(bySeller, parts)` reads. Every
+   * write keeps them up to date, and they count towards the quota.
+   *
+   * Adding, changing or removing one needs a new version. The nodes build a new index in slices before they switch. An
+   * index is kept if its function is the very same as in `previous`.
+   * @default none
+   */
+  readonly indexes?: Indexes<State>;
   /**
    * Returns the notices that a session has not yet acted on, according to the state. The primary sends them again
    * after a failover and when the client reconnects, so a client may receive one twice. They are sent together, so
@@ -389,6 +406,8 @@ export interface AnyMachine {
   readonly queries: Readonly<Record<string, AnyQuery>>;
   /** Returns the empty state. */
   readonly init: () => object;
+  /** The functions of each table's indexes. */
+  readonly indexes?: object;
   /** Returns the notices that a session has not yet acted on. */
   readonly notices?: (state: never, session: SessionId) => readonly unknown[];
   /** Releases what a session holds. */

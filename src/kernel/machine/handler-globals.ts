@@ -5,7 +5,7 @@
  */
 import { stringified } from "./plain/proxy-guard.ts";
 import { withoutProxies } from "./plain/transaction.ts";
-import { runningHandler } from "./running-handler.ts";
+import { refuseInIndex, runningHandler } from "./running-handler.ts";
 import { nowAt, type TemporalApi, type TemporalNow } from "./temporal-clock.ts";
 
 /** A global that is left out stays real. */
@@ -35,8 +35,9 @@ let readings = 0;
 let temporal: TemporalApi | undefined;
 
 function clusterDate(): number | undefined {
-  const date = active?.date?.();
-  if (date === undefined) return undefined;
+  if (active?.date === undefined) return undefined;
+  refuseInIndex("the clock");
+  const date = active.date();
   return Math.floor(date) + Math.max(0, Math.floor((++readings - STILL_READINGS) / READINGS_PER_MS));
 }
 

@@ -15,7 +15,7 @@ import { PlainState } from "./plain/plain-state.ts";
 import { Transaction } from "./plain/transaction.ts";
 import { endTraps } from "./row-traps.ts";
 import { RowWatch } from "./row-watch.ts";
-import { runningHandler } from "./running-handler.ts";
+import { refuseInIndex, runningHandler } from "./running-handler.ts";
 import { Sfc32 } from "./step-context.ts";
 import { TableState } from "./table-state.ts";
 
@@ -113,7 +113,10 @@ export class HandlerRun {
 
 function randomStream(entry: Viewstamp, machine: string, suffix = ""): () => number {
   let stream: Sfc32 | undefined;
-  return () => (stream ??= new Sfc32(entry, keyDigest(machine + suffix))).next();
+  return () => {
+    refuseInIndex("a random number");
+    return (stream ??= new Sfc32(entry, keyDigest(machine + suffix))).next();
+  };
 }
 
 /** Runs `init` or `migrate`, which return a state. */

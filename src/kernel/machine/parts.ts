@@ -21,6 +21,7 @@ import type {
 } from "./definition.ts";
 import type { Hints } from "./hints.ts";
 import type { Signature } from "./signature.ts";
+import type { DeclaredIndexes } from "./table-state.ts";
 
 /** An error in a machine's code. Errors differ between engines, so they are reported here and kept out of replies. */
 export interface MachineFault {
@@ -86,6 +87,7 @@ type Typed =
   | "tick"
   | "gauges"
   | "changedNames"
+  | "indexes"
   | "snapshot"
   | "migrate";
 
@@ -120,6 +122,7 @@ export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
   readonly tick?: (state: object, ctx: StepContext) => void;
   readonly gauges?: (state: object, ctx: QueryContext) => readonly Gauge[];
   readonly changedNames?: (state: object, after: number) => readonly string[] | undefined;
+  readonly indexes?: DeclaredIndexes;
   readonly snapshot?: ((state: object) => Iterator<unknown>) & {
     readonly account?: Account<object>;
   };

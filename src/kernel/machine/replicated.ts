@@ -22,7 +22,7 @@ import type {
   Tick,
   WatchHistory,
 } from "../protocol/machine.ts";
-import { featureLevel, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { featureLevel, SYSTEM_MACHINE, versionOf } from "../protocol/machine-versions.ts";
 import type { QuotaPolicy } from "../protocol/quota.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { mixed } from "../util/digests.ts";
@@ -41,7 +41,7 @@ import { dryRunOfInit, initialState } from "./runner/migration.ts";
 import { revertTo, saveState } from "./runner/snapshots.ts";
 import { NO_SERVICES, type Services } from "./services.ts";
 import { abandon, chunksOf, SnapshotRestoration, type StateStream } from "./snapshot.ts";
-import { digestOf } from "./state.ts";
+import { digestOf, hasIndexes } from "./state.ts";
 import { isSystem } from "./system.ts";
 import { answerAboutTables } from "./table-listing.ts";
 import { TableState } from "./table-state.ts";
@@ -63,6 +63,7 @@ export function replicated(machines: AnyMachine | readonly AnyMachine[], hooks: 
 export class Combination implements ReplicatedMachine {
   readonly supported: readonly SupportedVersions[];
   readonly calendarVersions: readonly MachineVersion[];
+  readonly indexedVersions: readonly MachineVersion[];
   readonly replacesClock: boolean;
   readonly releasedMachines: readonly string[];
   readonly passive: readonly string[];
@@ -82,6 +83,9 @@ export class Combination implements ReplicatedMachine {
     this.releasedMachines = services.releasedMachines;
     this.calendarVersions = router.running.flatMap(({ chain }) =>
       chain.filter(({ calendar }) => calendar).map(({ name, version }) => ({ name, version })),
+    );
+    this.indexedVersions = router.users.flatMap(({ chain }) =>
+      chain.filter(hasIndexes).map(({ name, version }) => ({ name, version })),
     );
     this.passive = hooks.passive ?? [];
     // Until a node knows its cluster, it lists the running machines in its hello.
@@ -170,7 +174,7 @@ export class Combination implements ReplicatedMachine {
       if (hasFailed) revertTo(runner, values);
       abandon(values);
     }
-    if (hasFailed) return false;
+    if (hasFailed) return this.#giveUpDrafts();
     for (const [index, { name, version }] of to.entries()) all.get(name)?.replaceState(version, states[index]!);
     this.#router.runOnly(to);
     return true;
@@ -180,9 +184,26 @@ export class Combination implements ReplicatedMachine {
   *dryRunMigration(): Generator<number, boolean> {
     for (const runner of this.#router.users) {
       const dryRun = this.#router.running.includes(runner) ? runner.dryRun() : dryRunOfInit(runner);
-      if (!(yield* dryRun)) return false;
+      if (!(yield* dryRun)) return this.#giveUpDrafts();
     }
     return true;
+  }
+
+  draftIndexes(to?: readonly MachineVersion[]): Iterator<number, boolean> | undefined {
+    if (this.indexedVersions.length === 0) return undefined;
+    const work = this.#router.running.flatMap((runner) => runner.drafting(to && versionOf(to, runner.name)) ?? []);
+    return work.length === 0 ? undefined : this.#draftInTurn(work);
+  }
+
+  *#draftInTurn(work: readonly Generator<number, boolean>[]): Generator<number, boolean> {
+    for (const steps of work) if (!(yield* steps)) return this.#giveUpDrafts();
+    return true;
+  }
+
+  /** After a failure this node takes part in no switch, so the drafts of all machines would only take memory. */
+  #giveUpDrafts(): false {
+    for (const { drafts } of this.#router.users) drafts.clear();
+    return false;
   }
 
   apply(command: Uint8Array, session: SessionId, context: EntryContext): Applied {

@@ -15,7 +15,7 @@ import type { EncodedRestoration, MachineHooks } from "./parts.ts";
 import { Calls } from "./runner/calls.ts";
 import { gaugesOf } from "./runner/gauges.ts";
 import { MachineInstance, type Machines } from "./runner/instance.ts";
-import { dryRunOfMigration, upgradedState } from "./runner/migration.ts";
+import { draftingAhead, draftingForSwitch, dryRunOfMigration, upgradedState } from "./runner/migration.ts";
 import { changedNames, endSession, outstandingNotices } from "./runner/sessions.ts";
 import { beginRestoration, snapshotOf } from "./runner/snapshots.ts";
 import { Ticks } from "./runner/ticks.ts";
@@ -116,6 +116,12 @@ export class MachineRunner extends MachineInstance {
 
   dryRun(): Generator<number, boolean> {
     return this.#timeSteps("migrate", dryRunOfMigration(this));
+  }
+
+  /** See `MachineBuild.draftIndexes`. */
+  drafting(version: number | undefined): Generator<number, boolean> | undefined {
+    const steps = version === undefined ? draftingAhead(this) : draftingForSwitch(this, version);
+    return steps && this.#timeSteps("migrate", steps);
   }
 
   snapshot(): Iterator<Uint8Array> {

@@ -21,6 +21,8 @@ export interface RunningHandler {
   isLenient: boolean;
   /** See `HandlerRules.keepsKinds`. */
   keepsKinds: boolean;
+  /** The function of an index is running. */
+  isIndexing: boolean;
   /** The cluster's values for the `Math.random` and `Date.now` that a library has kept, if it gets them. */
   keptGlobals: { readonly date: () => number | undefined; readonly random: (() => number) | undefined } | undefined;
 }
@@ -35,7 +37,13 @@ export function runningHandler(): RunningHandler {
     rows: undefined,
     isLenient: false,
     keepsKinds: false,
+    isIndexing: false,
     keptGlobals: undefined,
   };
   return shared;
+}
+
+/** @throws {TypeError} in the function of an index, which runs at other times on each replica */
+export function refuseInIndex(what: string): void {
+  if (runningHandler().isIndexing) throw new TypeError(`it must depend on the row alone, but it reads ${what}`);
 }

@@ -20,6 +20,7 @@ import { guarded } from "./plain/guarding.ts";
 import { PlainState } from "./plain/plain-state.ts";
 import {
   hasTables,
+  type IndexSource,
   MARKED_TABLES_FORMAT,
   TABLES_FORMAT,
   TableRestoration,
@@ -60,7 +61,11 @@ export function emptyState(parts: Parts, how: Building | undefined): object {
     throw new ViewstampError("InvalidOptions", `${of} ${wanted}`);
   }
   parts.checkState?.(state, "init");
-  if (hasTables(state)) return attempt(() => tableState(parts, how, state), `${of} returned an unusable state`);
+  const stray = Object.keys(parts.indexes ?? {}).find((name) => !tableNames(state).includes(name));
+  if (stray !== undefined)
+    throw new ViewstampError("InvalidOptions", `${of} must return a Table in "${stray}", because indexes names it`);
+  if (hasTables(state))
+    return attempt(() => indexed(parts, how, tableState(parts, how, state)), `${of} returned an unusable state`);
   if (parts.snapshot !== undefined) return state;
   const savable = (): object => {
     const own = owned(parts, how, state);
@@ -83,7 +88,21 @@ export function isCopiedForMigrate(state: object): state is TableState | PlainSt
   return state instanceof TableState || state instanceof PlainState;
 }
 
-/** Converts the previous version's state to that of `parts`. @throws whatever the machine throws */
+export function hasIndexes({ indexes = {} }: Parts): boolean {
+  return Object.values(indexes).some((functions = {}) => Object.keys(functions).length > 0);
+}
+
+/** Completes a new state with the indexes of `parts`. @throws {TypeError} if the function of an index fails */
+export function indexed(parts: Parts, how: Building | undefined, state: object, source?: IndexSource): object {
+  if (!(state instanceof TableState)) return state;
+  const { indexes } = parts;
+  return indexes === undefined ? state.index({}) : build(parts, how, () => state.index(indexes, source));
+}
+
+/**
+ * Converts the previous version's state to that of `parts`, which is yet to be `indexed`.
+ * @throws whatever the machine throws
+ */
 export function migratedState(parts: Parts, previous: object, how: Building | undefined): object {
   const old = isCopiedForMigrate(previous) ? previous.copy() : previous;
   const state = build(parts, how, () => parts.migrate?.(old));
@@ -188,7 +207,7 @@ function encodedSlices(snapshot: () => Iterator<unknown>, keepsKinds: boolean, m
 /** `rules` are those of a user's machine at the feature level of the snapshot. */
 export function restorationOf(parts: Parts, rules?: HandlerRules): StateRestoration<object> {
   const restoration = parts.restore?.();
-  if (restoration === undefined) return new DefaultRestoration(rules);
+  if (restoration === undefined) return new DefaultRestoration(parts, rules);
   return {
     chunk: (value) => restoration.chunk(value),
     finish: () => {
@@ -264,18 +283,21 @@ export function stateOf(parts: Parts, values: Iterator<Uint8Array>): object {
 
 /** Without `restore`, a snapshot's first value names its format, or is the whole state. */
 class DefaultRestoration implements StateRestoration<object> {
+  readonly #parts: Parts;
   readonly #rules: HandlerRules | undefined;
   #state: unknown;
   #format: StateRestoration<object> | undefined;
 
-  constructor(rules: HandlerRules | undefined) {
+  constructor(parts: Parts, rules: HandlerRules | undefined) {
+    this.#parts = parts;
     this.#rules = rules;
   }
 
   chunk(value: unknown): void {
     if (this.#state !== undefined) throw badMessage("the snapshot has more than one state");
     if (this.#format !== undefined) this.#format.chunk(value);
-    else if (value === TABLES_FORMAT || value === MARKED_TABLES_FORMAT) this.#format = new TableRestoration();
+    else if (value === TABLES_FORMAT || value === MARKED_TABLES_FORMAT)
+      this.#format = new TableRestoration(this.#parts.indexes);
     else if (value === GRAPH_FORMAT) this.#format = new GraphRestoration();
     else if (value === ALIASES_FORMAT) this.#format = new AliasRestoration();
     else this.#state = value;

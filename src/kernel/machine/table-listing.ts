@@ -8,9 +8,10 @@ import { type Call, encodeAnswer, encodeReply } from "../protocol/calls.ts";
 import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { MachineRunner } from "./runner.ts";
-import { rowsOf } from "./table.ts";
-import { type Key, type Rows, unpack } from "./table-rows.ts";
-import { TableState } from "./table-state.ts";
+import { entryOf, keyIn, partsIn } from "./table-index.ts";
+import { checkKey, type Key, type KeyPart } from "./table-keys.ts";
+import { type Packed, type Rows, unpack } from "./table-rows.ts";
+import { fullName, TableState } from "./table-state.ts";
 
 const MAX_PAGE_ROWS = 100;
 /** More than the encoding of a page, or of an entry, takes besides keys and rows. */
@@ -18,6 +19,7 @@ const FRAMING_BYTES = 64;
 
 export interface TableInfo {
   readonly machine: string;
+  /** An index is listed as `TABLE.INDEX`. Its keys are `[parts, key]`, and its rows are those of its table. */
   readonly table: string;
   readonly rows: number;
   /** The memory that the quota counts. */
@@ -28,7 +30,7 @@ export interface TableInfo {
 
 export interface TablePage {
   /** A row is encoded, because it may be nested deeper than a reply. It is absent if it is too large for one. */
-  readonly entries: readonly { readonly key: Key; readonly bytes: number; readonly row?: Uint8Array }[];
+  readonly entries: readonly { readonly key: unknown; readonly bytes: number; readonly row?: Uint8Array }[];
   readonly hasMore: boolean;
 }
 
@@ -39,11 +41,7 @@ export function answerAboutTables(
   maxBytes: number,
 ): Uint8Array | undefined {
   if (call.machine !== SYSTEM_MACHINE || (call.name !== "tables" && call.name !== "rows")) return undefined;
-  const tables = runners.flatMap(({ name: machine, state }) =>
-    state instanceof TableState
-      ? state.names.map((table) => ({ machine, table, rows: rowsOf(state.view()[table])! }))
-      : [],
-  );
+  const tables = runners.flatMap(({ name, state }) => (state instanceof TableState ? listedOf(name, state) : []));
   try {
     const answer = encodeAnswer(call.name === "tables" ? tables.map(infoOf) : pageOf(tables, call.input, maxBytes));
     if (answer.length <= maxBytes) return answer;
@@ -53,11 +51,24 @@ export function answerAboutTables(
   }
 }
 
-type NamedRows = Pick<TableInfo, "machine" | "table"> & { readonly rows: Rows };
+interface NamedRows extends Pick<TableInfo, "machine" | "table"> {
+  readonly rows: Rows;
+  /** For an index, the rows of its table. */
+  readonly indexed: Rows | undefined;
+}
 
-function infoOf({ rows, ...names }: NamedRows): TableInfo {
+function listedOf(machine: string, { stored, tables }: TableState): NamedRows[] {
+  return stored.map((one) => ({
+    machine,
+    table: fullName(one),
+    rows: one.rows,
+    indexed: one.index === undefined ? undefined : tables.find(({ name }) => name === one.name)?.rows,
+  }));
+}
+
+function infoOf({ machine, table, rows }: NamedRows): TableInfo {
   const [first] = rows.scan("entries", undefined);
-  return { ...names, rows: rows.size, bytes: rows.bytes, keyType: typeof first?.[0] };
+  return { machine, table, rows: rows.size, bytes: rows.bytes, keyType: typeof first?.[0] };
 }
 
 /** Starts at the key `from`, or just after the key `after`. The table checks those keys. */
@@ -65,10 +76,9 @@ function pageOf(tables: readonly NamedRows[], input: unknown, maxBytes: number):
   const key = v.optional(v.any());
   const schema = v.object({ machine: v.string(), table: v.string(), from: key, after: key });
   const { machine, table, from, after } = v.parse(schema, input);
-  const rows = tables.find((one) => one.machine === machine && one.table === table)?.rows;
-  if (rows === undefined) throw new RangeError("the table does not exist");
-  const scan = rows.scan("entries", after ?? from);
-  if (after !== undefined && rows.get(after) !== undefined) scan.next();
+  const listed = tables.find((one) => one.machine === machine && one.table === table);
+  if (listed === undefined) throw new RangeError("the table does not exist");
+  const scan = scanOf(listed, after === undefined ? from : undefined, after);
   const entries: TablePage["entries"][number][] = [];
   let left = maxBytes - FRAMING_BYTES;
   for (const [key, row] of scan) {
@@ -79,4 +89,22 @@ function pageOf(tables: readonly NamedRows[], input: unknown, maxBytes: number):
     entries.push({ key, bytes: row.length, ...(isShown && { row: encodeValue(unpack(row), STATE_DEPTH) }) });
   }
   return { entries, hasMore: false };
+}
+
+function* scanOf({ rows, indexed }: NamedRows, from?: Key, after?: Key): Generator<[unknown, Packed], undefined> {
+  if (indexed === undefined) return yield* rows.scan("entries", from, false, undefined, after);
+  for (const [entry] of rows.scan("entries", positionOf(from), false, undefined, positionOf(after))) {
+    const key = keyIn(entry);
+    const row = indexed.get(key);
+    if (row !== undefined) yield [[partsIn(entry), key], row];
+  }
+}
+
+/** An operator gives `[parts, key]`, as it is listed, or only parts. */
+function positionOf(given: unknown): Key | undefined {
+  if (given === undefined) return undefined;
+  if (!Array.isArray(given)) throw new TypeError('a position in an index is an array of parts, such as ["ada"]');
+  const isEntry = given.length === 2 && Array.isArray(given[0]);
+  for (const key of isEntry ? given : [given]) checkKey(key);
+  return isEntry ? entryOf(given[0] as KeyPart[], given[1] as Key) : given;
 }

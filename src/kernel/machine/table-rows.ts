@@ -1,27 +1,33 @@
 /**
- * The storage behind a `Table`: encoded rows in the order of their keys, with their size and an undo log.
+ * The storage behind a `Table` or an index: encoded rows in the order of their keys, with their size and an undo log.
+ * A handler reads it through `size`, `get`, `scan`, `snapshot` and `fork`, and changes it through `write` and `clear`.
  * @module
  */
 import { MAX_PACKED_STRING, type Packed, packBytes, unpackValue } from "../protocol/codec/packed.ts";
 import { StoredReader } from "../protocol/codec/stored.ts";
-import { decodeValue, encodeShortLived, STATE_DEPTH } from "../protocol/codec/values.ts";
+import { STATE_DEPTH } from "../protocol/codec/values.ts";
 import { assert } from "../protocol/errors.ts";
-import { measureLeaf } from "../protocol/machine-memory.ts";
 import { keyDigest, rowDigest } from "../util/digests.ts";
-import { forkOf, VersionedMap } from "../util/versioned-map.ts";
+import { differences } from "../util/tree-differences.ts";
+import { forkOf, type Tree, treeOf, VersionedMap } from "../util/versioned-map.ts";
+import {
+  checkKey,
+  compareKeys,
+  endOfPrefix,
+  type Key,
+  type KeyPart,
+  keyBytes,
+  kindOfKey,
+  ownKey,
+} from "./table-keys.ts";
 
-type KeyPart = string | number | bigint;
-export type Key = KeyPart | readonly KeyPart[];
+export type { Key, Packed };
 
-export type { Packed };
+export type Direction = "entries" | "reversed";
 
 /** The memory of a row besides its key and its encoding, on a 64-bit V8: its header and its part of the tree. */
 const SHORT_ROW_BYTES = 48;
 const LONG_ROW_BYTES = 256;
-const ARRAY_BYTES = 72;
-
-/** Sorts after every part of a key, because "symbol" is the last of the types' names. */
-const LAST_PART = /* @__PURE__ */ Symbol() as unknown as KeyPart;
 
 /** Copies an encoded row, so that no handler can reach or change it. */
 export function pack(bytes: Uint8Array): Packed {
@@ -54,6 +60,11 @@ export class Rows {
   /** Rows are `free` until they belong to a state. From then on only a transaction changes them. */
   #access: "free" | "readOnly" | Transaction = "free";
   #changes = 0;
+  readonly #checkKey: (key: unknown) => void;
+
+  constructor(check: (key: unknown) => void = checkKey) {
+    this.#checkKey = check;
+  }
 
   get size(): number {
     return this.#contents.map.size;
@@ -79,9 +90,9 @@ export class Rows {
     const transaction = this.#beginWrite();
     const old = this.get(key);
     if (old === undefined && row === undefined) return false;
-    if (this.size === 0) this.#contents = emptyContents(typeOf(key));
+    if (this.size === 0) this.#contents = emptyContents(kindOfKey(key));
     const isUpdate = old !== undefined && row !== undefined;
-    const own = isUpdate && typeof key !== "object" ? key : copyOf(key);
+    const own = isUpdate && typeof key !== "object" ? key : ownKey(key);
     if (transaction?.contents === this.#contents) transaction.undo.push([own, old]);
     this.#store(own, row);
     const ofKey = keyDigest(key);
@@ -93,7 +104,7 @@ export class Rows {
 
   /** Adds a row of a snapshot, whose keys are distinct and need no copy. */
   load(key: Key, row: Packed): void {
-    if (this.size === 0) this.#contents = emptyContents(typeOf(key));
+    if (this.size === 0) this.#contents = emptyContents(kindOfKey(key));
     this.#store(typeof key === "object" ? key.slice() : key, row);
     this.#bytes += keyBytes(key) + rowBytes(row);
     this.#digest = (this.#digest + rowDigest(keyDigest(key), row)) | 0;
@@ -107,23 +118,32 @@ export class Rows {
   }
 
   /**
-   * After a change, the scan seeks its last key again. So what it yields never depends on the shape of the tree. With
-   * `isPrefix`, `from` stands for the last key that begins with it.
+   * The entries from `from` through `to`, in the scan's direction, that follow `after`. With `isPrefix`, the upper end
+   * stands for the last key that begins with it.
+   *
+   * After a change, the scan seeks its last key again. So what it yields never depends on the shape of the tree.
    */
   *scan(
-    direction: "entries" | "reversed",
+    direction: Direction,
     from: Key | undefined,
     isPrefix = false,
+    to?: Key,
+    after?: Key,
   ): Generator<[Key, Packed], undefined> {
-    let last: Key | undefined;
+    if (from !== undefined) this.#check(from);
+    if (to !== undefined) this.#check(to);
+    if (after !== undefined) this.#check(after);
+    const sign = direction === "entries" ? 1 : -1;
+    const start = isPrefix && sign < 0 ? endOfPrefix(from as KeyPart[]) : from;
+    const end = isPrefix && sign > 0 ? endOfPrefix(to as KeyPart[]) : to;
+    let last = after === undefined || (start !== undefined && sign * compareKeys(after, start) < 0) ? undefined : after;
     for (let changes = -1; changes !== this.#changes;) {
       changes = this.#changes;
       const visited = last;
-      const start = visited ?? from;
-      if (start !== undefined) this.#check(start);
-      const bound = isPrefix && visited === undefined ? [...(start as KeyPart[]), LAST_PART] : start;
-      for (const entry of this.#contents.map[direction](bound)) {
-        if (visited !== undefined && compare(entry[0], visited) === 0) continue;
+      if (visited !== undefined) this.#check(visited);
+      for (const entry of this.#contents.map[direction](visited ?? start)) {
+        if (last === visited && visited !== undefined && compareKeys(entry[0], visited) === 0) continue;
+        if (end !== undefined && sign * compareKeys(entry[0], end) > 0) return;
         last = entry[0];
         yield entry;
         if (changes !== this.#changes) break;
@@ -137,11 +157,26 @@ export class Rows {
 
   /** A `free` copy, made in constant time. */
   fork(): Rows {
-    const fork = new Rows();
+    const fork = new Rows(this.#checkKey);
     fork.#contents = { ...this.#contents, map: forkOf(this.#contents.map) };
     fork.#bytes = this.#bytes;
     fork.#digest = this.#digest;
     return fork;
+  }
+
+  /** Not private, because a machine and its node may have loaded different copies of this package. */
+  get tree(): Tree<Key, Packed> {
+    return treeOf(this.#contents.map);
+  }
+
+  /** Whether both stem from one `fork`, and neither has been written since. */
+  isCopyOf(other: Rows): boolean {
+    return this.tree === other.tree;
+  }
+
+  /** Each key with its old and its new row, except for most of those that a `fork` has left shared. */
+  differencesFrom(old: Rows): Iterator<[Key, Packed | undefined, Packed | undefined], undefined> {
+    return differences(old.tree, this.tree, compareKeys);
   }
 
   begin(): void {
@@ -175,49 +210,15 @@ export class Rows {
   }
 
   #check(key: Key): void {
-    const type = typeOf(key);
+    this.#checkKey(key);
+    const type = kindOfKey(key);
     const { keyType } = this.#contents;
     if (type !== keyType && this.size > 0) throw new TypeError(`the keys of this table are ${keyType}s, not ${type}s`);
   }
 }
 
 function emptyContents(keyType: string): Contents {
-  return { map: new VersionedMap(keyType === "array" ? compare : undefined), keyType };
-}
-
-/** @throws {TypeError} if the value is no key */
-function typeOf(key: unknown): string {
-  if (!Array.isArray(key)) return typeOfPart(key);
-  for (const part of key) typeOfPart(part);
-  return "array";
-}
-
-function typeOfPart(part: unknown): string {
-  const type = typeof part;
-  if (type === "string" || type === "bigint" || (type === "number" && !Number.isNaN(part))) return type;
-  const given = Object(part) === part ? "an object" : String(part);
-  throw new TypeError(`a table's key must be a string, a number, a bigint or an array of these, not ${given}`);
-}
-
-/** A total order. Arrays compare part by part, and parts of different types by the names of the types. */
-function compare(a: Key, b: Key): number {
-  if (typeof a !== "object" || typeof b !== "object") {
-    if (a === b) return 0;
-    return (typeof a === typeof b ? a < b : typeof a < typeof b) ? -1 : 1;
-  }
-  for (let at = 0; at < a.length && at < b.length; at++) if (a[at] !== b[at]) return compare(a[at]!, b[at]!);
-  return a.length - b.length;
-}
-
-/** -0 becomes 0. The codec refuses a bigint that no snapshot could hold, and detaches a substring from its source. */
-function copyOf(key: Key): Key {
-  if (typeof key === "object") return key.map(copyOf) as KeyPart[];
-  return typeof key === "number" ? key + 0 : (decodeValue(encodeShortLived(key)) as KeyPart);
-}
-
-function keyBytes(key: Key): number {
-  if (typeof key === "object") return key.reduce<number>((sum, part) => sum + keyBytes(part), ARRAY_BYTES);
-  return measureLeaf(key);
+  return { map: new VersionedMap(keyType === "array" ? compareKeys : undefined), keyType };
 }
 
 function rowBytes(row: Packed | undefined): number {

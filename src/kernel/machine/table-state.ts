@@ -10,7 +10,15 @@ import type { TableDigests } from "../protocol/machine.ts";
 import { crc32 } from "../util/crc32.ts";
 import { mixed } from "../util/digests.ts";
 import type { Gauge, StateRestoration } from "./definition.ts";
-import { rowsOf, Table } from "./table.ts";
+import { indexesOf, rowsOf, Table } from "./table.ts";
+import {
+  type BuiltIndex,
+  emptyEntries,
+  type Index,
+  IndexBuild,
+  type IndexDefinition,
+  type IndexFunction,
+} from "./table-index.ts";
 import { type Key, pack, type Rows } from "./table-rows.ts";
 
 /**
@@ -28,7 +36,21 @@ const SLICE_BYTES = 16 * 1024;
 
 type Fields = Record<string, unknown>;
 
-interface TableField {
+/** `indexes` of a definition. */
+export type DeclaredIndexes = Readonly<Record<string, Readonly<Record<string, IndexFunction>> | undefined>>;
+
+/** An index that was built earlier, if there is one, for the table of that name. */
+export type IndexSource = (table: string, index: IndexDefinition) => BuiltIndex | undefined;
+
+/** The rows of a table, or the hidden table that holds one of its indexes. */
+export interface StoredTable {
+  /** The table's field. */
+  readonly name: string;
+  readonly index?: string;
+  readonly rows: Rows;
+}
+
+export interface TableField {
   readonly name: string;
   readonly table: Table<Key, unknown>;
   readonly rows: Rows;
@@ -44,8 +66,23 @@ export function hasTables(state: object): boolean {
   return tableNames(state).length > 0;
 }
 
+/** In the order of their names, which that of the declaration must not affect. */
+export function indexesIn(declared: DeclaredIndexes, table: string): IndexDefinition[] {
+  const functions = (Object.hasOwn(declared, table) && declared[table]) || {};
+  return Object.keys(functions)
+    .sort()
+    .map((name) => ({ name, partsOf: functions[name]! }));
+}
+
+export function fullName({ name, index }: Omit<StoredTable, "rows">): string {
+  return index === undefined ? name : `${name}.${index}`;
+}
+
 export class TableState {
   #tables: readonly TableField[] = [];
+  #stored: readonly StoredTable[] = [];
+  /** `undefined` until `index`. A state that a migration only passes through never gets that far. */
+  #declared: DeclaredIndexes | undefined;
   /** The encoded state with `null` for each table, which keeps the order of the fields. */
   #fields!: Uint8Array;
 
@@ -59,20 +96,29 @@ export class TableState {
   }
 
   get bytes(): number {
-    return this.#tables.reduce((sum, { rows }) => sum + rows.bytes, this.#fields.length);
+    return this.#stored.reduce((sum, { rows }) => sum + rows.bytes, this.#fields.length);
   }
 
   get names(): readonly string[] {
     return this.#tables.map(({ name }) => name);
   }
 
-  digests(machine: string): TableDigests {
-    return this.#tables.map(({ name, rows }) => [`${machine}.${name}`, rows.digest]);
+  get tables(): readonly TableField[] {
+    return this.#tables;
   }
 
-  /** Of the fields and all rows. */
+  /** Each table, followed by its indexes. It stays the same array until a table is added, removed or replaced. */
+  get stored(): readonly StoredTable[] {
+    return this.#stored;
+  }
+
+  digests(machine: string): TableDigests {
+    return this.#stored.map((one) => [`${machine}.${fullName(one)}`, one.rows.digest]);
+  }
+
+  /** Of the fields, all rows and all indexes. */
   get digest(): number {
-    return this.#tables.reduce((digest, { rows }) => mixed(digest, rows.digest), crc32(this.#fields));
+    return this.#stored.reduce((digest, { rows }) => mixed(digest, rows.digest), crc32(this.#fields));
   }
 
   get gauge(): Gauge {
@@ -91,8 +137,30 @@ export class TableState {
     return withCopiedTables(this.view());
   }
 
+  /**
+   * Completes a new state with its machine's indexes. They are built now, as far as `source` and the tables lack them.
+   * @throws {TypeError} if the function of an index fails
+   */
+  index(declared: DeclaredIndexes, source?: IndexSource): this {
+    const indexes = this.#tables.map((field) => completeIndexes(field, declared, source));
+    this.#declared = declared;
+    this.#adopt(this.#tables, indexes);
+    for (const { rows } of this.#stored) rows.commit();
+    return this;
+  }
+
+  /** A table without an item in `indexes` keeps those that it has. */
+  #adopt(tables: readonly TableField[], indexes: readonly (readonly Index[] | undefined)[]): void {
+    for (const [at, own] of indexes.entries()) if (own !== undefined) indexesOf(tables[at]!.table)?.declare(own);
+    this.#tables = tables;
+    this.#stored = tables.flatMap(({ name, table, rows }) => [
+      { name, rows },
+      ...(indexesOf(table)?.declared ?? []).map(({ name: index, entries }) => ({ name, index, rows: entries })),
+    ]);
+  }
+
   begin(): void {
-    for (const { rows } of this.#tables) rows.begin();
+    for (const { rows } of this.#stored) rows.begin();
   }
 
   /** Makes a view the state. @throws if no snapshot could restore it, and then commits nothing */
@@ -112,24 +180,30 @@ export class TableState {
       throw new RangeError(
         `the state's fields besides its tables take ${encoded.length} bytes, but at most ${MAX_FIELD_BYTES} are allowed; keep data that grows in a Table`,
       );
-    for (const { rows } of tables) rows.commit();
-    this.#tables = tables;
+    const before = this.#tables;
+    if (tables.length !== before.length || tables.some((field, at) => !isSameField(field, before[at]!))) {
+      const declared = this.#declared;
+      const isNew = (field: TableField): boolean => !before.some((old) => isSameField(field, old));
+      const indexes = tables.map((field) => (declared && isNew(field) ? completeIndexes(field, declared) : undefined));
+      this.#adopt(tables, indexes);
+    }
+    for (const { rows } of this.#stored) rows.commit();
     this.#fields = encoded;
   }
 
   rollBack(): void {
-    for (const { rows } of this.#tables) rows.rollBack();
+    for (const { rows } of this.#stored) rows.rollBack();
   }
 
-  /** The format, the fields, and then for each table its name and its slices. */
+  /** The format, the fields, and then for each table and index its name and its slices. */
   *snapshot(keepsKinds: boolean): Generator<unknown> {
     const fields = this.#fields;
-    const tables = this.#tables.map(({ name, rows }) => ({ name, entries: rows.snapshot() }));
+    const tables = this.#stored.map(({ name, index, rows }) => ({ name, index, entries: rows.snapshot() }));
     yield keepsKinds ? MARKED_TABLES_FORMAT : TABLES_FORMAT;
     yield fields;
     const slice = new Writer();
-    for (const { name, entries } of tables) {
-      yield name;
+    for (const { name, index, entries } of tables) {
+      yield index === undefined ? name : [name, index];
       for (const [key, row] of entries) {
         writeValue(slice, key);
         slice.varuint(row.length);
@@ -145,6 +219,19 @@ export class TableState {
   }
 }
 
+function isSameField(a: TableField, b: TableField): boolean {
+  return a.rows === b.rows && a.name === b.name;
+}
+
+/** Changes nothing. */
+function completeIndexes({ name, table, rows }: TableField, declared: DeclaredIndexes, source?: IndexSource): Index[] {
+  return indexesIn(declared, name).map((index) => {
+    const start = source?.(name, index) ?? indexesOf(table)?.built().get(index.partsOf);
+    // The build's basis is left behind, or it would keep every row that is replaced later.
+    return { ...index, entries: new IndexBuild(index, rows, start).complete().entries };
+  });
+}
+
 function withCopiedTables(state: object): object {
   const copied = Object.entries(state).map(([name, value]) => [name, rowsOf(value) ? new Table(value) : value]);
   return withPrototypeOf(state, Object.fromEntries(copied));
@@ -158,11 +245,20 @@ function withPrototypeOf(original: object, copy: Fields): Fields {
 export class TableRestoration implements StateRestoration<TableState> {
   #state: Fields | undefined;
   #rows: Rows | undefined;
+  readonly #declared: DeclaredIndexes;
+  readonly #indexes: StoredTable[] = [];
+
+  constructor(declared: DeclaredIndexes = {}) {
+    this.#declared = declared;
+  }
 
   chunk(value: unknown): void {
     if (typeof value === "string" && this.#state?.[value] === null) {
       this.#state[value] = new Table();
       this.#rows = rowsOf(this.#state[value]);
+    } else if (Array.isArray(value) && value.length === 2 && value.every((name) => typeof name === "string")) {
+      this.#rows = emptyEntries();
+      this.#indexes.push({ name: value[0]!, index: value[1]!, rows: this.#rows });
     } else if (value instanceof Uint8Array && this.#state === undefined) {
       this.#state = Object(decodeStored(value));
     } else if (value instanceof Uint8Array && this.#rows !== undefined) {
@@ -174,6 +270,17 @@ export class TableRestoration implements StateRestoration<TableState> {
   finish(): TableState {
     if (this.#state === undefined) throw badMessage("the snapshot has no state");
     // Decoded fields have only the kinds that their marks gave them.
-    return new TableState(this.#state, true);
+    const state = new TableState(this.#state, true);
+    const stored = (table: string, index: string): Rows | undefined =>
+      this.#indexes.find((one) => one.name === table && one.index === index)?.rows;
+    // Another replica may lack an index that was declared without a new version, so none is built here.
+    const declared = Object.entries(this.#declared).map(([table, functions = {}]) => {
+      const isKept = ([index]: [string, unknown]): boolean => !state.names.includes(table) || !!stored(table, index);
+      return [table, Object.fromEntries(Object.entries(functions).filter(isKept))];
+    });
+    return state.index(Object.fromEntries(declared), (table, { name }) => ({
+      basis: rowsOf(this.#state![table])!,
+      entries: stored(table, name)!,
+    }));
   }
 }

@@ -4,7 +4,10 @@
  */
 import { encodeStored } from "../protocol/codec/stored.ts";
 import { runningHandler } from "./running-handler.ts";
-import { type Key as AnyKey, type Packed, pack, Rows, unpack } from "./table-rows.ts";
+import { entryOf } from "./table-index.ts";
+import { TableIndexes } from "./table-indexes.ts";
+import { type Key as AnyKey, checkKey, endOfPrefix, type KeyPart } from "./table-keys.ts";
+import { type Direction, type Packed, pack, Rows, unpack } from "./table-rows.ts";
 
 /**
  * A row as a `Table` returns it. It is a copy, so a change at any depth would be lost, and assigning to it does not
@@ -28,8 +31,50 @@ export type ReadonlyRow<Row> = Row extends string | number | bigint | boolean | 
               ? { readonly [Field in keyof Row]: ReadonlyRow<Row[Field]> }
               : Row;
 
+/** An iterator with the helpers, such as `map` and `take`. Its `next().value` has the type `any`. */
+// biome-ignore lint/suspicious/noExplicitAny: programs read `next().value` without testing `done`
+export type Scan<Item> = IteratorObject<Item, any>;
+
+/** An array of parts, or any of its beginnings. */
+export type KeyPrefix<Parts> = Parts extends readonly unknown[]
+  ? Parts extends readonly [...infer Rest, unknown]
+    ? Readonly<Parts> | KeyPrefix<Rest>
+    : Readonly<Parts> | readonly []
+  : never;
+
+/**
+ * Gives the parts under which an index lists a row, or `undefined` to leave the row out. It must depend on the row
+ * alone.
+ */
+export type IndexOf<Row, Parts = readonly (string | number | bigint)[]> =
+  ((row: Row) => Parts | undefined) | ((row: ReadonlyRow<Row>) => Parts | undefined);
+
+/** The options of `prefix`, `between` and `by`. */
+export interface ScanOptions<Position> {
+  /**
+   * Gives the same entries in descending order.
+   * @default false
+   */
+  readonly reverse?: boolean | undefined;
+  /**
+   * Leaves out the entries up to and including this one, in the scan's order. It need not exist any more.
+   * @default none
+   */
+  readonly after?: Position | undefined;
+}
+
+/** The options of `by`. `after` is all parts of a row, followed by its key. */
+export interface IndexScanOptions<Parts extends readonly unknown[], Key> extends ScanOptions<readonly [...Parts, Key]> {
+  /**
+   * Starts at the rows whose parts begin with these, or else at the next ones in the scan's order. Not with `after`.
+   * @default none
+   */
+  readonly from?: KeyPrefix<Parts> | undefined;
+}
+
 /** Not a private field, because a machine and its node may have loaded different copies of this package. */
 const ROWS: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.rows");
+const INDEXES: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.indexes");
 
 /**
  * A sorted map for a field of a machine's state. It suits a large state, because a snapshot saves it in slices.
@@ -48,6 +93,7 @@ const ROWS: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.rows");
  */
 export class Table<Key extends string | number | bigint | readonly (string | number | bigint)[], Row> {
   readonly #rows: Rows;
+  readonly #indexes: TableIndexes;
 
   /** A table with these entries, such as those of a `Map`. Copying another table takes constant time. */
   constructor(entries: Table<Key, Row> | Iterable<readonly [Key, Row | ReadonlyRow<Row>]> = []) {
@@ -56,9 +102,11 @@ export class Table<Key extends string | number | bigint | readonly (string | num
       throw new TypeError("new Table takes [key, row] pairs, such as a Map or the result of Object.entries");
     const source = rowsOf(entries);
     this.#rows = source?.fork() ?? new Rows();
+    this.#indexes = new TableIndexes(this.#rows, indexesOf(entries));
     const asMap = (): unknown => new Map(this);
     Object.defineProperties(this, {
       [ROWS]: { value: this.#rows },
+      [INDEXES]: { value: this.#indexes },
       // Without these, a test's deep comparison would find all tables equal, and a log would show them empty.
       contents: { get: asMap, enumerable: true },
       [Symbol.for("nodejs.util.inspect.custom")]: { value: asMap },
@@ -94,26 +142,26 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   /**
    * Stores a copy of the row.
    * @throws {ViewstampError} `InvalidInput` if the row is not plain data
-   * @throws {TypeError} for an invalid key, and in a query
+   * @throws {TypeError} for an invalid key, if the function of an index fails, and in a query
    */
   set(key: Key, row: Row | ReadonlyRow<Row>): this {
     const { rows, keepsKinds } = runningHandler();
     const stored = pack(encodeStored(rows === undefined ? row : rows.encodable(row), keepsKinds));
-    this.#rows.write(key, stored);
+    this.#indexes.write(key, stored);
     rows?.wrote(this, key, row, stored);
     return this;
   }
 
   /** Deletes a row, and returns whether the table had it. */
   delete(key: Key): boolean {
-    const wasPresent = this.#rows.write(key, undefined);
+    const wasPresent = this.#indexes.write(key, undefined);
     runningHandler().rows?.wrote(this, key, undefined, undefined);
     return wasPresent;
   }
 
   /** Deletes every row. */
   clear(): void {
-    this.#rows.clear();
+    this.#indexes.clear();
     runningHandler().rows?.cleared(this);
   }
 
@@ -121,7 +169,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * Iterates in order, starting at the first key that is not before `from`. The loop may change the table, and then
    * continues with the next key that the table has.
    */
-  entries(from?: Key | Partial<Key>): IterableIterator<[Key, ReadonlyRow<Row>]> {
+  entries(from?: Key | Partial<Key>): Scan<[Key, ReadonlyRow<Row>]> {
     return copies(this, this.#rows.scan("entries", copyOf(from as Key | undefined)));
   }
 
@@ -129,28 +177,68 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * Like `entries`, in descending order, starting at the last key that is not after `from`. For keys that are arrays,
    * a prefix such as `["ada"]` starts at the last key that begins with it.
    */
-  reversed(from?: Key | Partial<Key>): IterableIterator<[Key, ReadonlyRow<Row>]> {
+  reversed(from?: Key | Partial<Key>): Scan<[Key, ReadonlyRow<Row>]> {
     const isPrefix = Array.isArray(from) && !runningHandler().isLenient;
     return copies(this, this.#rows.scan("reversed", copyOf(from as Key | undefined), isPrefix));
   }
 
+  /**
+   * Iterates like `entries` over exactly the keys that begin with these parts. The keys must be arrays.
+   *
+   * @example
+   * ```ts
+   * const messages = new Table<[room: string, time: number], string>();
+   * const newest = messages.prefix(["lobby"], { reverse: true }).take(20).toArray();
+   * ```
+   */
+  prefix(parts: KeyPrefix<Key>, options?: ScanOptions<Key>): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
+    const own = partsArgument("the parts of prefix", parts);
+    return copies(this, this.#rows.scan(directionOf("prefix", options), own, true, own, afterOf(options)));
+  }
+
+  /** Iterates like `entries` over exactly the keys from `from` through `to`. `from` is the lower end, also in reverse. */
+  between(from: Key, to: Key, options?: ScanOptions<Key>): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
+    const [low, high] = [keyArgument(from), keyArgument(to)];
+    const direction = directionOf("between", options);
+    const [start, end] = direction === "entries" ? [low, high] : [high, low];
+    return copies(this, this.#rows.scan(direction, start, false, end, afterOf(options)));
+  }
+
+  /**
+   * Iterates over the rows whose parts in an index begin with `parts`, ordered by their parts and then by their keys.
+   * The loop may change the table, and sees those changes.
+   *
+   * `index` must be one of the table's functions in the machine's `indexes`. A table that is not in a running machine's
+   * state, as in `migrate` or a unit test, accepts any function, and indexes its rows on first use.
+   */
+  by<Parts extends readonly (string | number | bigint)[]>(
+    index: IndexOf<Row, Parts>,
+    parts?: NoInfer<KeyPrefix<Parts>>,
+    options?: NoInfer<IndexScanOptions<Parts, Key>>,
+  ): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
+    if (typeof index !== "function") throw new TypeError("by takes a function of the machine's indexes, not its name");
+    const own = parts === undefined ? [] : partsArgument("the parts of by", parts);
+    const direction = directionOf("by", options);
+    return copies(this, this.#indexes.scan(index, direction, own, positionOf(direction, options)));
+  }
+
   /** The keys of `entries(from)`. */
-  *keys(from?: Key | Partial<Key>): IterableIterator<Key> {
+  *keys(from?: Key | Partial<Key>): Scan<Key> {
     for (const [key] of this.#rows.scan("entries", copyOf(from as Key | undefined))) yield copyOf(key as Key);
   }
 
   /** The rows of `entries(from)`. */
-  *values(from?: Key | Partial<Key>): IterableIterator<ReadonlyRow<Row>> {
+  *values(from?: Key | Partial<Key>): Scan<ReadonlyRow<Row>> {
     for (const [, row] of this.entries(from)) yield row;
   }
 
   /** Iterates over all entries, like `entries()`. */
-  [Symbol.iterator](): IterableIterator<[Key, ReadonlyRow<Row>]> {
+  [Symbol.iterator](): Scan<[Key, ReadonlyRow<Row>]> {
     return this.entries();
   }
 
   /** Iterates in order over the current entries, unaffected by later changes. */
-  snapshot(): IterableIterator<[Key, ReadonlyRow<Row>]> {
+  snapshot(): Scan<[Key, ReadonlyRow<Row>]> {
     return copies(this, this.#rows.snapshot());
   }
 }
@@ -160,7 +248,54 @@ export function rowsOf(value: unknown): Rows | undefined {
   return typeof value === "object" ? (value as { [ROWS]?: Rows } | null)?.[ROWS] : undefined;
 }
 
-function* copies<Key, Row>(table: object, entries: Iterable<[AnyKey, Packed]>): Generator<[Key, Row]> {
+/** `undefined` unless the value is a table, and for a table of a copy of this package that has no indexes. */
+export function indexesOf(value: object): TableIndexes | undefined {
+  return (value as { [INDEXES]?: TableIndexes })[INDEXES];
+}
+
+function keyArgument(key: unknown): AnyKey {
+  checkKey(key);
+  return copyOf(key as AnyKey);
+}
+
+function partsArgument(what: string, parts: unknown): KeyPart[] {
+  if (!Array.isArray(parts)) throw new TypeError(`${what} must be an array, such as ["ada"]`);
+  return keyArgument(parts) as KeyPart[];
+}
+
+/** Also checks the options' names, because a misspelt one would give other entries. */
+function directionOf(method: "prefix" | "between" | "by", options: ScanOptions<unknown> | undefined): Direction {
+  if (options === undefined) return "entries";
+  const known = method === "by" ? ["reverse", "after", "from"] : ["reverse", "after"];
+  const isObject = typeof options === "object" && options !== null;
+  if (!isObject || Object.keys(options).some((name) => !known.includes(name)))
+    throw new TypeError(`the options of ${method} must be an object with any of ${known.join(", ")}`);
+  const { reverse = false } = options;
+  if (typeof reverse !== "boolean") throw new TypeError(`the option reverse of ${method} must be true or false`);
+  return reverse ? "reversed" : "entries";
+}
+
+function afterOf({ after }: ScanOptions<unknown> = {}): AnyKey | undefined {
+  return after === undefined ? undefined : keyArgument(after);
+}
+
+/** The place among an index's entries after which a scan begins. No entry consists of parts alone. */
+function positionOf(
+  direction: Direction,
+  { from, after }: { from?: unknown; after?: unknown } = {},
+): AnyKey | undefined {
+  if (from !== undefined) {
+    if (after !== undefined) throw new TypeError("by takes only one of the options from and after");
+    const parts = partsArgument("the option from of by", from);
+    return direction === "entries" ? parts : endOfPrefix(parts);
+  }
+  if (after === undefined) return undefined;
+  if (!Array.isArray(after) || after.length === 0)
+    throw new TypeError('the option after of by must be the parts of a row followed by its key, such as ["ada", 7]');
+  return entryOf(keyArgument(after.slice(0, -1)) as KeyPart[], keyArgument(after.at(-1)));
+}
+
+function* copies<Key, Row>(table: object, entries: Iterable<[AnyKey, Packed]>): Generator<[Key, Row], undefined> {
   for (const [key, row] of entries) yield [copyOf(key as Key), watched(table, key, row) as Row];
 }
 

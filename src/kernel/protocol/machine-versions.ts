@@ -42,6 +42,7 @@ export const FEATURE_LEVELS = {
   cappedOutages: 7,
   keptKinds: 7,
   pauseTicks: 7,
+  indexes: 8,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

@@ -192,12 +192,20 @@ export interface MachineBuild {
   readonly passive: readonly string[];
   /** The versions in this build that declare `calendar: true`, whether they run or not. */
   readonly calendarVersions: readonly MachineVersion[];
+  /** Likewise those that declare an index. */
+  readonly indexedVersions: readonly MachineVersion[];
   /**
    * Tries to migrate a copy of the state to the newest supported versions, and returns whether that worked. Each step
    * yields the bytes that it processed. Entries may be executed between steps, but an upgrade or a restore ends the dry
    * run. Never throws.
    */
   dryRunMigration(): Iterator<number, boolean>;
+  /**
+   * Builds indexes in steps, so that `upgrade` need not. That changes no result. With `to`, it prepares an upgrade that
+   * is the next entry. Without, it keeps what the dry run has built up to date, and ends like a dry run. `undefined` if
+   * there is nothing to do now. Never throws.
+   */
+  draftIndexes(to?: readonly MachineVersion[]): Iterator<number, boolean> | undefined;
 }
 
 /** What a node asks before it appends a command. */

@@ -109,7 +109,7 @@ function stateProblem({ snapshots, readiness, results, state }: Components, rece
   if (receiver.transfersStarted >= MANY_TRANSFERS)
     return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed
-    ? "it cannot upgrade its machines because migrate fails or a state is too large; its log output has the error"
+    ? "it cannot upgrade its machines because migrate or an index fails, or a state is too large; its log output has the error"
     : (state.machine.problem() ?? "");
 }
 

@@ -32,6 +32,9 @@ interface Branch<Key, Value> {
 
 type Node<Key, Value> = Leaf<Key, Value> | Branch<Key, Value>;
 
+/** A map's nodes. Those of a fork that is never written stay as they are. */
+export type Tree<Key, Value> = Node<Key, Value>;
+
 /** The new right sibling of a node that was split. */
 interface Split<Key, Value> {
   readonly bound: Key;
@@ -115,6 +118,8 @@ export let firstEntry: <Key, Value>(map: VersionedMap<Key, Value>, from?: Key) =
 /** A copy in constant time. The two maps share their nodes, and each copies a node before changing it. */
 export let forkOf: <Key, Value>(map: VersionedMap<Key, Value>) => VersionedMap<Key, Value>;
 
+export let treeOf: <Key, Value>(map: VersionedMap<Key, Value>) => Tree<Key, Value>;
+
 /** Not a private member, because a machine and its node may have loaded different copies of this package. */
 const RECORD: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.VersionedMap.record");
 
@@ -173,6 +178,7 @@ export class VersionedMap<Key, Value> {
       },
     });
     firstEntry = (map, from) => map.#first(map.#root, from);
+    treeOf = (map) => map.#root;
     forkOf = <Key, Value>(map: VersionedMap<Key, Value>) => {
       const fork = new VersionedMap<Key, Value>(map.#compare);
       fork.#root = map.#root;

@@ -12,18 +12,17 @@ import { chainOf } from "../chain.ts";
 import type { AnyMachine } from "../definition.ts";
 import type { HandlerRules } from "../handler-rules.ts";
 import type { Occasion } from "../handler-run.ts";
+import { IndexDrafts } from "../index-drafts.ts";
 import type { Participants } from "../participants.ts";
 import type { MachineHooks, Parts } from "../parts.ts";
 import { PlainState } from "../plain/plain-state.ts";
 import type { Outboxes } from "../services.ts";
 import { type Building, emptyState } from "../state.ts";
 import { ReusableContext } from "../step-context.ts";
-import { TableState } from "../table-state.ts";
+import { indexesIn, TableState } from "../table-state.ts";
 import { Faults } from "./faults.ts";
 
 export const DEFAULT_MAX_REPLY_BYTES: number = 256 * 1024;
-
-const TABLES_ACCOUNT: Account<object> = { bytes: (state) => (state as TableState).bytes };
 
 /** The machines that run together on a replica. */
 export interface Machines extends Participants {
@@ -45,6 +44,8 @@ export class MachineInstance {
   readonly faults: Faults;
   readonly maxReplyBytes: number;
   readonly maxStateBytes: number;
+  readonly drafts: IndexDrafts = new IndexDrafts();
+  readonly #tablesAccount: Account<object> = { bytes: (state) => (state as TableState).bytes + this.drafts.bytes };
   #parts: Parts;
   state: object;
   /** The rules under which the state was created by `init`. */
@@ -101,16 +102,27 @@ export class MachineInstance {
   }
 
   get account(): Account<object> | undefined {
-    if (this.tables !== undefined) return TABLES_ACCOUNT;
+    if (this.tables !== undefined) return this.#tablesAccount;
     const account = this.#parts.snapshot?.account;
     return account?.covers?.(this.state) === false ? undefined : account;
   }
 
-  /** The problem to report if the state lacks a table of the newest `init`. */
+  /** The problem to report if the state lacks a table of the newest `init`, or an index of the running version. */
   get missingTable(): string | undefined {
     const missing = this.#declaredTables.find((name) => !this.tables?.names.includes(name));
-    if (missing === undefined || this.#parts !== this.chain.at(-1)) return undefined;
+    if (missing === undefined || this.#parts !== this.chain.at(-1)) return this.#missingIndex;
     return `init of machine "${this.name}" has the table "${missing}", but the stored state does not; create the table in migrate of a new version`;
+  }
+
+  get #missingIndex(): string | undefined {
+    const { indexes } = this.#parts;
+    if (indexes === undefined) return undefined;
+    const { names = [], stored = [] } = this.tables ?? {};
+    for (const table of names)
+      for (const { name } of indexesIn(indexes, table))
+        if (!stored.some((one) => one.name === table && one.index === name))
+          return `machine "${this.name}" declares the index "${table}.${name}", but the stored state does not have it; add the index in a new version`;
+    return undefined;
   }
 
   partsOf(version: number): Parts {
@@ -142,6 +154,7 @@ export class MachineInstance {
   /** Switches to a version and its state. */
   replaceState(version: number, state: object): void {
     this.#parts = this.partsOf(version);
+    if (state !== this.state) this.drafts.clear();
     this.state = state;
     if (state instanceof PlainState) state.takeEffect();
     this.faults.hooks.clear();

@@ -6,9 +6,22 @@ import type { EntryContext } from "../../protocol/machine.ts";
 import { sizeText } from "../../protocol/memory-uses.ts";
 import { ORIGIN } from "../../protocol/view.ts";
 import { type HandlerRules, newestRules } from "../handler-rules.ts";
+import { built } from "../handler-run.ts";
+import type { Stepper } from "../index-drafts.ts";
 import type { Parts } from "../parts.ts";
 import { PlainState } from "../plain/plain-state.ts";
-import { type Building, copying, emptyState, isPlain, migratedState, underRules, watchSnapshot } from "../state.ts";
+import {
+  type Building,
+  copying,
+  emptyState,
+  hasIndexes,
+  indexed,
+  isPlain,
+  migratedState,
+  underRules,
+  watchSnapshot,
+} from "../state.ts";
+import { TableState } from "../table-state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
 
@@ -32,7 +45,10 @@ export function upgradedState(
 ): object | undefined {
   const { parts, state } = machine;
   const how = machine.building(rules, context ? occasionOf(context) : machine.atOrigin);
-  return migrate(machine, version, how, () => (machine.isUsers ? underRules(parts, state, rules) : state));
+  const migrated = migrate(machine, version, how, () => (machine.isUsers ? underRules(parts, state, rules) : state));
+  if (migrated === undefined || version === parts.version) return migrated;
+  const { faults, drafts } = machine;
+  return faults.guard("indexes", undefined, () => indexed(machine.partsOf(version), how, migrated, drafts.source));
 }
 
 /** The dry run for a machine that is not added yet: whether its first state can be created, saved and restored. */
@@ -43,7 +59,7 @@ export function* dryRunOfInit(machine: MachineInstance): Generator<number, boole
 }
 
 /**
- * Tests whether the state can be migrated to the newest version and then saved. It works on a copy, because `migrate`
+ * Tests whether the state can be migrated to the newest version, indexed and saved. It works on a copy, because `migrate`
  * may modify its input. Each step yields the bytes that it processed; `migrate` itself cannot be split.
  */
 export function* dryRunOfMigration(machine: MachineInstance): Generator<number, boolean> {
@@ -52,11 +68,48 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
   const bytes = state instanceof PlainState && !state.isExact ? yield* state.prepareSwitch(machine.maxStateBytes) : 0;
   if (!fitsUpgrade(machine, bytes)) return false;
   const newest = machine.chain.at(-1) as Parts;
-  if (newest === parts) return true;
+  return newest === parts || (yield* tryAhead(machine, newest));
+}
+
+/**
+ * The work that keeps the indexes of the newest version ready for the switch; `undefined` if there is none now. It ends
+ * with whether the switch would succeed.
+ */
+export function draftingAhead(machine: MachineInstance): Generator<number, boolean> | undefined {
+  const newest = machine.chain.at(-1) as Parts;
+  if (newest === machine.parts || !hasIndexes(newest)) return undefined;
+  if (!machine.drafts.hasTried(newest.version)) return tryAhead(machine, newest);
+  return machine.drafts.isBehind(machine.tables) ? followTables(machine, newest) : undefined;
+}
+
+/** The work after which `upgradedState` finds the indexes of a version built; `undefined` if there is none. */
+export function draftingForSwitch(machine: MachineInstance, version: number): Generator<number, boolean> | undefined {
+  const next = machine.chain.find((one) => one.version === version);
+  if (next === undefined || version <= machine.version || !hasIndexes(next)) return undefined;
+  if (!machine.drafts.covers(version)) return trial(machine, next, () => {});
+  return machine.drafts.isBehind(machine.tables) ? followTables(machine, next) : undefined;
+}
+
+/** Only a trial before the promise may refuse for lack of memory, because the nodes' quotas may differ. */
+function* tryAhead(machine: MachineInstance, next: Parts): Generator<number, boolean> {
+  const limit = Math.max(machine.maxStateBytes, machine.tables?.bytes ?? 0);
+  const checkSize = (bytes: number): void => {
+    if (bytes <= limit) return;
+    throw new RangeError(
+      `with its new indexes the state would exceed the quota of ${sizeText(machine.maxStateBytes)}; raise maxStateBytes, or delete rows`,
+    );
+  };
+  if (!(yield* trial(machine, next, checkSize))) return false;
+  machine.drafts.tried(next.version);
+  return true;
+}
+
+function* trial(machine: MachineInstance, next: Parts, onGrowth: (bytes: number) => void): Generator<number, boolean> {
+  const { parts, faults, drafts } = machine;
   const copy = yield* copyOf(machine, parts, machine.state);
   if (copy === undefined) return false;
   let checkSnapshot = (): void => {};
-  const migrated = migrate(machine, newest.version, machine.building(newestRules(), { viewstamp: ORIGIN }), () => {
+  const migrated = migrate(machine, next.version, machine.building(newestRules(), { viewstamp: ORIGIN }), () => {
     checkSnapshot = watchSnapshot(parts, copy);
     return copy;
   });
@@ -65,8 +118,30 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
     checkSnapshot();
     return migrated;
   };
-  if (machine.faults.guard("migrate", undefined, check) === undefined) return false;
-  return (yield* copyOf(machine, newest, migrated)) !== undefined;
+  if (faults.guard("migrate", undefined, check) === undefined) return false;
+  if (!(migrated instanceof TableState)) return (yield* copyOf(machine, next, migrated)) !== undefined;
+  try {
+    yield* drafts.draft(next.indexes ?? {}, migrated, machine.tables, stepperOf(next), onGrowth);
+    return true;
+  } catch (error) {
+    faults.report("indexes", undefined, error);
+    return false;
+  }
+}
+
+function* followTables(machine: MachineInstance, next: Parts): Generator<number, boolean> {
+  try {
+    yield* machine.drafts.follow(machine.tables, stepperOf(next));
+  } catch {
+    // `migrate` might convert or delete the row that has failed, so only a new trial can tell.
+    machine.drafts.clear();
+  }
+  return true;
+}
+
+/** The date and the viewstamp make the clock and `Math.random` refuse an index, as they do in a command. */
+function stepperOf(parts: Parts): Stepper {
+  return (build) => built(parts, newestRules(), { date: () => 0, viewstamp: ORIGIN }, () => build.step());
 }
 
 /**

@@ -7,7 +7,7 @@ import type { MachineFault } from "../../machine/parts.ts";
 export function faultText({ machine, where, viewstamp, error }: MachineFault): string {
   const at = viewstamp === undefined ? "" : ` at ${viewstamp.vid}.${viewstamp.seqno}`;
   const why = error instanceof Error ? error.message : String(error);
-  const advice = where === "migrate" ? MIGRATE_ADVICE : "";
+  const advice = where === "migrate" ? MIGRATE_ADVICE : where === "indexes" ? INDEX_ADVICE : "";
   return `machine "${machine}" failed in ${where}${at}: ${why}${lineOf(error)}${advice}`;
 }
 
@@ -18,6 +18,9 @@ function lineOf(error: unknown): string {
   const line = frames[frames.findLastIndex((frame) => /^(new )?_?Table[. ]/.test(frame)) + 1];
   return line === undefined ? "" : ` (at ${line})`;
 }
+
+const INDEX_ADVICE =
+  ". The previous version keeps running: fix the index under the same version number, or the rows, then restart the nodes one by one";
 
 const MIGRATE_ADVICE =
   ". The previous version keeps running: fix migrate under the same version number, then restart the nodes one by one";

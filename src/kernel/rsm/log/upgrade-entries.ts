@@ -34,6 +34,11 @@ export class UpgradeEntries {
     this.#all = this.#all.filter(({ seqno }) => seqno > base);
   }
 
+  at(seqno: number): UpgradeBody | undefined {
+    for (const one of this.#all) if (one.seqno === seqno) return one;
+    return undefined;
+  }
+
   /** The seqno of the first upgrade after `seqno`. */
   firstAfter(seqno: number): number | undefined {
     return this.#all.find((one) => one.seqno > seqno)?.seqno;

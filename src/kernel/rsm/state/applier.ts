@@ -87,8 +87,17 @@ export class Applier {
   /** A diverged replica executes nothing. Otherwise the snapshot that repairs it could move its applied index back. */
   readonly #hasMoreToExecute = (): boolean => {
     const { state, log, results } = this.#node;
-    return state.appliedSeqno < log.commit && !results.isDiverged;
+    return state.appliedSeqno < log.commit && !results.isDiverged && this.#isPreparedFor(state.appliedSeqno + 1);
   };
+
+  /** An upgrade that has failed before fails again without running anything. */
+  #isPreparedFor(seqno: number): boolean {
+    const { log, readiness, machinesRecord } = this.#node;
+    const upgrade = log.upgrades.at(seqno);
+    if (upgrade === undefined) return true;
+    const hasFailed = machinesRecord.outcomes.some((one) => one.seqno === seqno && !one.isMigrated);
+    return hasFailed || readiness.prepareSwitch(upgrade.to);
+  }
 
   #upgraded({ seqno, body }: Entry): void {
     const { state, machinesRecord, readiness, output } = this.#node;

@@ -8,7 +8,14 @@ import { encodeValue } from "../../protocol/codec/values.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import { holdTexts } from "../../protocol/hold-text.ts";
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
-import { newestOfBoth, sameVersions, versionOf } from "../../protocol/machine-versions.ts";
+import {
+  hasFeature,
+  newestOfBoth,
+  SYSTEM_MACHINE,
+  sameVersions,
+  versionOf,
+  versionsOf,
+} from "../../protocol/machine-versions.ts";
 import { DEFAULT_HOLD_MS } from "../../protocol/options.ts";
 import { ROLLBACK_FLOOR } from "../../protocol/release.ts";
 import type { RecordedResult } from "../../protocol/results.ts";
@@ -141,12 +148,27 @@ export class UpgradeHold {
     // An absent node may have begun its wait just before it left, or may be about to return with the new build.
     const earliest = this.#firstStarts.get(ABSENCE) ?? Number.NEGATIVE_INFINITY;
     const permitted = upgradeAfterMs === undefined ? newestOfBoth(this.#floor, this.#binding) : this.#binding;
-    return this.#newest.flatMap(({ name, version: newest }) => {
+    const limits = this.#newest.flatMap(({ name, version: newest }) => {
       const isBuiltIn = this.#isBuiltIn(name);
       const since = this.#firstStarts.get(isBuiltIn ? this.#releaseKey : this.#buildKey) ?? at;
       const until = Math.max(since, earliest) + (upgradeAfterMs ?? (isBuiltIn ? DEFAULT_HOLD_MS : 0));
       const version = versionOf(permitted, name);
       return version < newest && at < until ? { name, version, newest, until } : [];
+    });
+    return this.#withIndexesHeld(limits);
+  }
+
+  /** A version with indexes needs a feature level. It waits for that level, so that it does not end the hold early. */
+  #withIndexesHeld(limits: Limit[]): Limit[] {
+    const level = limits.find(({ name }) => name === SYSTEM_MACHINE);
+    if (level === undefined || hasFeature([level], "indexes")) return limits;
+    const { indexedVersions, supported } = this.#node.state.machine;
+    return this.#newest.flatMap(({ name, version: newest }) => {
+      const own = limits.find((one) => one.name === name);
+      const first = versionOf(indexedVersions, name);
+      if (first <= versionOf(this.#binding, name)) return own ?? [];
+      const version = own?.version ?? versionsOf(supported, name).findLast((one) => one < first) ?? 0;
+      return { name, version, newest, until: Math.max(level.until, own?.until ?? level.until) };
     });
   }
 

@@ -1,9 +1,10 @@
 /**
  * Whether this node may take part in a machine upgrade. A replica that cannot migrate would diverge from those that
- * can, so each node first runs the migration on a copy of its state (a dry run).
+ * can, so each node first runs the migration on a copy of its state (a dry run). That also builds the new version's
+ * indexes, which are then kept up to date until the switch (docs/internals/indexes.md).
  * @module
  */
-import type { MachineBuild, MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
+import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import { canRun, versionsOf } from "../../protocol/machine-versions.ts";
 import type { Output } from "../output.ts";
 import type { SliceScheduler } from "../scheduler.ts";
@@ -19,11 +20,23 @@ export interface ReadinessSetup {
   readonly endAtStart: number;
 }
 
+type Steps = Iterator<number, boolean>;
+
+type Work =
+  | { readonly kind: "dryRun"; readonly steps: Steps }
+  /** Indexes the rows that were written since the dry run. */
+  | { readonly kind: "following"; readonly steps: Steps }
+  /** The next entry is an upgrade, and waits until its indexes are built. */
+  | { readonly kind: "preparing"; readonly steps: Steps }
+  | { readonly kind: "prepared" | "none"; readonly steps?: undefined };
+
+const NO_WORK: Work = { kind: "none" };
+
 export class UpgradeReadiness {
   readonly #setup: ReadinessSetup;
   #hasFailed = false;
   #hasBegun = false;
-  #dryRun: ReturnType<MachineBuild["dryRunMigration"]> | undefined;
+  #work: Work = NO_WORK;
   /** A dry run begins once the log is executed through this seqno. */
   #dueAt: number | undefined;
 
@@ -41,11 +54,16 @@ export class UpgradeReadiness {
   }
 
   get isRunning(): boolean {
-    return this.#dryRun !== undefined;
+    return this.#work.steps !== undefined;
   }
 
   get withholdsVersions(): boolean {
-    return this.#hasFailed || this.isRunning;
+    return this.#hasFailed || this.#isUnproved;
+  }
+
+  /** A preparation may have cut a dry run short. */
+  get #isUnproved(): boolean {
+    return this.#work.kind !== "none" && this.#work.kind !== "following";
   }
 
   /**
@@ -66,7 +84,18 @@ export class UpgradeReadiness {
     if (this.#dueAt !== undefined || (!this.#hasBegun && this.#applied < commit)) return false;
     if (!this.#hasBegun) this.#begin();
     this.#advanceMeasured();
-    return this.#dryRun === undefined && canRun(this.offered, versions);
+    return !this.#isUnproved && canRun(this.offered, versions);
+  }
+
+  /** Whether the next entry, an upgrade to these versions, can run without a long build. If not, that build begins. */
+  prepareSwitch(to: readonly MachineVersion[]): boolean {
+    const { kind } = this.#work;
+    if (kind === "preparing" || kind === "prepared") return kind === "prepared";
+    const steps = this.#setup.state.machine.draftIndexes(to);
+    if (steps === undefined) return true;
+    this.#end();
+    this.#work = { kind: "preparing", steps };
+    return false;
   }
 
   /** The state was restored from a snapshot, which another build may have written. */
@@ -96,7 +125,12 @@ export class UpgradeReadiness {
   /** Called after each slice of execution. */
   executed(mayRunSlice: boolean): void {
     if (this.#dueAt !== undefined && this.#applied >= this.#dueAt) this.#begin();
-    if (mayRunSlice) this.#advanceMeasured();
+    if (!mayRunSlice) return;
+    if (this.#work.kind === "none" && this.#hasBegun && !this.#hasFailed) {
+      const steps = this.#setup.state.machine.draftIndexes();
+      if (steps !== undefined) this.#work = { kind: "following", steps };
+    }
+    this.#advanceMeasured();
   }
 
   get #applied(): number {
@@ -107,34 +141,41 @@ export class UpgradeReadiness {
     this.#end();
     this.#hasBegun = true;
     this.#dueAt = undefined;
-    this.#dryRun = this.#setup.state.machine.dryRunMigration();
+    this.#work = { kind: "dryRun", steps: this.#setup.state.machine.dryRunMigration() };
   }
 
   #advance(): void {
-    if (this.#dryRun === undefined) return;
-    const { scheduler, endAtStart } = this.#setup;
-    for (const slice = scheduler.newSlice(); !slice.isFull;) {
-      const step = this.#dryRun.next();
-      if (step.done === true) {
-        this.#dryRun = undefined;
-        this.#hasFailed = !step.value;
-        // The state at the end of the log may migrate successfully even if the snapshot's state does not.
-        if (this.#hasFailed && this.#applied < endAtStart) this.#dueAt = endAtStart;
-        return;
-      }
+    const { steps } = this.#work;
+    if (steps === undefined) return;
+    for (const slice = this.#setup.scheduler.newSlice(); !slice.isFull;) {
+      const step = steps.next();
+      if (step.done === true) return this.#finished(step.value);
       slice.add(step.value);
     }
   }
 
+  #finished(hasSucceeded: boolean): void {
+    const { endAtStart, scheduler } = this.#setup;
+    // The entry itself decides whether the upgrade succeeds, alike on every replica.
+    if (this.#work.kind === "preparing") {
+      this.#work = { kind: "prepared" };
+      return scheduler.requestContinue();
+    }
+    this.#work = NO_WORK;
+    this.#hasFailed = !hasSucceeded;
+    // The state at the end of the log may migrate successfully even if the snapshot's state does not.
+    if (this.#hasFailed && this.#applied < endAtStart) this.#dueAt = endAtStart;
+  }
+
   /** A state without its own `snapshot` is copied in one step, and `status` reports that pause. */
   #advanceMeasured(): void {
-    if (this.#dryRun === undefined) return;
+    if (this.#work.steps === undefined) return;
     this.#setup.output.push({ type: "measure", work: "restore" });
     this.#advance();
   }
 
   #end(): void {
-    this.#dryRun?.return?.();
-    this.#dryRun = undefined;
+    this.#work.steps?.return?.();
+    this.#work = NO_WORK;
   }
 }

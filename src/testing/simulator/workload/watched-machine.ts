@@ -71,11 +71,13 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     supported: own.supported,
     releasedMachines: own.releasedMachines,
     calendarVersions: own.calendarVersions,
+    indexedVersions: own.indexedVersions,
     replacesClock: own.replacesClock,
     get versions() {
       return own.versions;
     },
     dryRunMigration: () => own.dryRunMigration(),
+    draftIndexes: (to) => own.draftIndexes(to),
     access: (kind, body) => own.access(kind, body),
     refusal: (command) => own.refusal(command),
     canWait: (command) => own.canWait(command),

@@ -1,0 +1,121 @@
+/**
+ * The indexes of one table (docs/internals/indexes.md). Every write of a `Table` passes through here.
+ * @module
+ */
+import {
+  applyMove,
+  type BuiltIndex,
+  contradiction,
+  type Index,
+  IndexBuild,
+  type IndexFunction,
+  keyIn,
+  moveOf,
+} from "./table-index.ts";
+import type { Key, KeyPart } from "./table-keys.ts";
+import type { Direction, Packed, Rows } from "./table-rows.ts";
+
+const NONE: readonly Index[] = [];
+
+export class TableIndexes {
+  readonly #rows: Rows;
+  /**
+   * A table of a state has the indexes that its machine declares, and each write updates them. Any other table, such as
+   * a copy or one in `migrate`, may hold rows that those functions were not written for. So it only remembers indexes,
+   * and brings one up to date when it is read.
+   */
+  #mode:
+    | { readonly kind: "declared"; readonly indexes: readonly Index[] }
+    | { readonly kind: "onDemand"; readonly built: Map<IndexFunction, BuiltIndex> };
+
+  /** `source` belongs to the table of which `rows` is a copy. */
+  constructor(rows: Rows, source: TableIndexes | undefined) {
+    this.#rows = rows;
+    this.#mode = { kind: "onDemand", built: source?.built() ?? new Map() };
+  }
+
+  get declared(): readonly Index[] {
+    return this.#mode.kind === "declared" ? this.#mode.indexes : NONE;
+  }
+
+  /** The indexes must be complete for the present rows. */
+  declare(indexes: readonly Index[]): void {
+    this.#mode = { kind: "declared", indexes };
+  }
+
+  /** What later builds can start from. The time does not depend on the number of rows. */
+  built(): Map<IndexFunction, BuiltIndex> {
+    if (this.#mode.kind === "onDemand") return new Map(this.#mode.built);
+    return new Map(
+      this.#mode.indexes.map(({ partsOf, entries }) => [
+        partsOf,
+        { basis: this.#rows.fork(), entries: entries.fork() },
+      ]),
+    );
+  }
+
+  /** Like `Rows.write`. Every function runs before anything changes, because a handler may catch its exception. */
+  write(key: Key, row: Packed | undefined): boolean {
+    const indexes = this.declared;
+    if (indexes.length === 0) return this.#rows.write(key, row);
+    const old = this.#rows.get(key);
+    const moves = old === row ? [] : indexes.map((index) => moveOf(index, key, old, row));
+    const wasPresent = this.#rows.write(key, row);
+    for (let at = 0; at < moves.length; at++) if (moves[at] !== undefined) applyMove(indexes[at]!, moves[at]!);
+    return wasPresent;
+  }
+
+  clear(): void {
+    this.#rows.clear();
+    for (const { entries } of this.declared) entries.clear();
+  }
+
+  /**
+   * The rows whose parts begin with these, from the entry that follows `after`.
+   * @throws {TypeError} at once if the table has no such index
+   */
+  scan(
+    partsOf: IndexFunction,
+    direction: Direction,
+    parts: readonly KeyPart[],
+    after: Key | undefined,
+  ): Generator<[Key, Packed], undefined> {
+    this.#entriesOf(partsOf);
+    return this.#scan(partsOf, direction, parts, after);
+  }
+
+  *#scan(
+    partsOf: IndexFunction,
+    direction: Direction,
+    parts: readonly KeyPart[],
+    after: Key | undefined,
+  ): Generator<[Key, Packed], undefined> {
+    let last = after;
+    for (let entries: Rows | undefined; entries !== this.#entriesOf(partsOf);) {
+      entries = this.#entriesOf(partsOf);
+      for (const [entry] of entries.scan(direction, parts, true, parts, last)) {
+        last = entry;
+        const key = keyIn(entry);
+        const row = this.#rows.get(key);
+        if (row === undefined) throw contradiction(partsOf.name, key);
+        yield [key, row];
+        if (entries !== this.#entriesOf(partsOf)) break;
+      }
+    }
+  }
+
+  #entriesOf(partsOf: IndexFunction): Rows {
+    const mode = this.#mode;
+    if (mode.kind === "declared") {
+      for (const index of mode.indexes) if (index.partsOf === partsOf) return index.entries;
+      throw new TypeError(
+        `this table has no index with the function "${partsOf.name}": pass the very function that is in the machine's indexes, and add an index only in a new version`,
+      );
+    }
+    const built = mode.built.get(partsOf);
+    if (built?.basis.isCopyOf(this.#rows)) return built.entries;
+    const build = new IndexBuild({ name: partsOf.name, partsOf }, this.#rows, built).complete();
+    mode.built.set(partsOf, build);
+    return build.entries;
+  }
+}
