@@ -379,6 +379,8 @@ export interface NodeStatus {
     | undefined;
   /** For a node inside an application: `"own thread"`, or `"main thread: "` and the reason. */
   readonly thread?: string | undefined;
+  /** The node's clocks. Two readings can be compared only if they have the same `run`, which a restart changes. */
+  readonly clock?: { readonly run: string; readonly monotonicMs: number; readonly wallMs: number } | undefined;
   /** The release of viewstamp that the node runs, such as `"0.15.0"`. */
   readonly release?: string | undefined;
   /**

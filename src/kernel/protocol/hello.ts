@@ -3,6 +3,7 @@
  * that both have a secret, a challenge and its proof come before that answer.
  * @module
  */
+import type { Deadline } from "./deadline.ts";
 import type { ErrorCode } from "./errors.ts";
 import type { SupportedVersions } from "./machine.ts";
 import type { ClusterId, Identity, NodeId } from "./view.ts";
@@ -43,6 +44,8 @@ export interface Hello {
   readonly relay?: boolean | undefined;
   /** Clients only: the client makes one change for an admin, and may use the reserve of a cluster that is full. */
   readonly urgent?: boolean | undefined;
+  /** Clients only: from then on, the node appends no command of this connection. */
+  readonly deadline?: Deadline | undefined;
 }
 
 /** Listener -> dialer: the connection is accepted, in this protocol version. */

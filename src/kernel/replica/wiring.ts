@@ -72,7 +72,7 @@ export class Wiring {
       maxBacklog: limits.maxBacklog,
       maxBytes: options.maxPendingBytes,
       backlog: () => core.backlog ?? 0,
-      accept,
+      accept: (command) => this.clients.pass(command),
       scheduleFlush: () => this.#stepper.plan(),
       nextIteration: (callback) => environment.afterIteration(callback),
     });
@@ -97,6 +97,7 @@ export class Wiring {
     const unread = new UnreadBudget(limits.maxUnreadBytes, environment);
     const clusterInfo = (): ClusterInfo => core.clusterInfo();
     const relay = (this.#relay = new Relay({ ...nodes, environment, transport, maxQueuedBytes, unread, clusterInfo }));
+    const run = `${setup.id}@${environment.wallNow()}`;
     const clients = new Clients(
       {
         ...{ outgoing, intake: this.#intake, unread, accept },
@@ -108,6 +109,7 @@ export class Wiring {
           const trouble = [status.trouble, ...mesh.problems()].filter((part) => part !== "").join("; ");
           return monitor.completed({ ...status, trouble, ...(thread !== undefined && { thread }) });
         },
+        clock: () => ({ run, monotonicMs: environment.now(), wallMs: environment.wallNow() }),
         recent: () => monitor.recent.at(environment.now()),
         httpRequests: () => monitor.httpRequests,
         clusterInfo: core.clusterInfo(),

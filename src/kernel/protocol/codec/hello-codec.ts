@@ -61,6 +61,7 @@ const hello: Schema<Hello> = v.object({
   maxOutsideBytes: v.optional(quantity),
   relay: v.optional(v.boolean()),
   urgent: v.optional(v.boolean()),
+  deadline: v.optional(v.array(v.object({ run: text, monotonicMs: v.number(), wallMs: v.number() }))),
 });
 
 const reply: Schema<HelloReply> = v.variant("accepted", [

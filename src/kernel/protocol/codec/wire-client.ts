@@ -208,6 +208,7 @@ const status: Schema<NodeStatus> = v.object({
     v.array(v.object({ machine: name, queue: v.optional(text), bytes: quantity, isHeldBack: v.optional(v.boolean()) })),
   ),
   thread: v.optional(text),
+  clock: v.optional(v.object({ run: text, monotonicMs: v.number(), wallMs: v.number() })),
   release: v.optional(text),
   notes: v.optional(v.array(text)),
   recent: v.optional(v.object({ snapshotPauseMs: quantity, restorePauseMs: quantity, diverged: flag })),

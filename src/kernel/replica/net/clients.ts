@@ -17,6 +17,7 @@ import type {
   ServerMessage,
 } from "../../protocol/client-messages.ts";
 import { decodeClientFrame, encodeServerFrames } from "../../protocol/codec/wire.ts";
+import { type ClockReading, type Deadline, isBefore, PAST_DEADLINE } from "../../protocol/deadline.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Hello, Rejection } from "../../protocol/hello.ts";
 import { readableStatus } from "../../protocol/memory-uses.ts";
@@ -28,7 +29,7 @@ import type { CoreEvent } from "../../rsm/events.ts";
 import { ClientGuard, type GuardOptions, type Refusal } from "./client-guard.ts";
 import { ConnectionSubscriptions } from "./client-subscriptions.ts";
 import { type ConnectionControl, type Endpoint, hasDirectoryAccess } from "./inbound.ts";
-import type { Intake } from "./intake.ts";
+import type { Command, Intake } from "./intake.ts";
 import { Outbox, type Outgoing, SHORT_BYTES, type Sink } from "./outbox.ts";
 import type { UnreadBudget } from "./unread-budget.ts";
 
@@ -55,6 +56,7 @@ export interface ClientsOptions {
   readonly httpRequests?: () => number;
   /** Adds further measurements to a status. */
   readonly completed: (status: NodeStatus) => NodeStatus;
+  readonly clock: () => ClockReading;
   readonly recent: () => NodeStatus["recent"];
   /** Counts a refusal that did not come from the core. */
   readonly refused?: ((code: RefusalCode) => void) | undefined;
@@ -80,6 +82,9 @@ const TOO_MANY_WAITING: Refusal = {
   code: "OVERLOADED",
   text: "too many requests are waiting to commit (see maxPendingBytes)",
 };
+
+/** The refusal is not final, because the client may still find a primary for which its deadline has not passed. */
+const TOO_LATE: Refusal = { code: "BUSY", text: PAST_DEADLINE };
 
 /** `status` names at most this many addresses of anonymous clients. */
 const MAX_ANONYMOUS_LISTED = 100;
@@ -148,6 +153,12 @@ export class Clients {
     return client;
   }
 
+  /** Takes a command that leaves the intake. It may have waited there, so its deadline is checked only now. */
+  pass(command: Command): void {
+    const client = this.#sinks.get(command.client);
+    if (!(client instanceof Client && client.refusesAsLate(command.message))) this.#options.accept(command);
+  }
+
   forget(client: Client): void {
     this.#sinks.delete(client.number);
     this.#connected.delete(client);
@@ -164,6 +175,7 @@ export class Clients {
     const status = this.#options.completed({
       ...message.status,
       gauges,
+      clock: this.#options.clock(),
       release: VERSION,
       recent: this.#options.recent(),
     });
@@ -214,6 +226,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
   readonly #outbox: Outbox<ServerMessage>;
   readonly #guard: ClientGuard | undefined;
   readonly #isUrgent: boolean;
+  readonly #deadline: Deadline | undefined;
   readonly #subscriptions: ConnectionSubscriptions;
   readonly #clients: Clients;
   readonly #options: ClientsOptions;
@@ -224,6 +237,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
     this.number = number;
     this.address = connection.remoteAddress;
     this.#isUrgent = hello.urgent === true;
+    this.#deadline = hello.deadline;
     this.#clients = clients;
     this.#options = options;
     this.#outbox = new Outbox({
@@ -290,6 +304,14 @@ class Client implements Endpoint, Sink<ServerMessage> {
     if (bytes > SHORT_BYTES && !this.#hasCapacity(bytes))
       this.#refuse(message as Reply | Answer | Published, TOO_MUCH_UNREAD);
     else this.send(message, bytes);
+  }
+
+  /** A skip and the end of the session change no machine's data, so they are never late. */
+  refusesAsLate(message: Command["message"]): boolean {
+    if (this.#deadline === undefined || message.type !== "request" || message.skip) return false;
+    if (isBefore(this.#options.clock(), this.#deadline)) return false;
+    this.#refuse(message, TOO_LATE);
+    return true;
   }
 
   get isClosed(): boolean {

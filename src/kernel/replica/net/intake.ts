@@ -5,7 +5,6 @@
  * @module
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";
-import type { CoreEvent } from "../../rsm/events.ts";
 import { FairQueue } from "../../rsm/reads/fair-queue.ts";
 
 /** The memory of a waiting command besides its body. */
@@ -30,7 +29,7 @@ export interface IntakeOptions {
    * The entries that are appended and not executed; 0 if the core would refuse a command, so that it does so at once.
    */
   readonly backlog: () => number;
-  readonly accept: (event: CoreEvent) => void;
+  readonly accept: (command: Command) => void;
   /** Makes sure that `iterationEnded` is called. */
   readonly scheduleFlush: () => void;
   /** Calls back after the I/O that is ready. */
@@ -40,7 +39,7 @@ export interface IntakeOptions {
 /** The end of a session waits here too, so that it does not overtake the session's commands. */
 export type Ordered = Extract<ClientMessage, { type: "request" | "end" }>;
 
-interface Command {
+export interface Command {
   readonly type: "client";
   readonly client: number;
   readonly message: Ordered;
