@@ -126,7 +126,8 @@ function takeUpgrade(
 }
 
 function upgradeMount(mounts: Map<string, Mount>, request: IncomingMessage): Mount | undefined {
-  return wantsWebSocket(request) ? mounts.get(targetOf(request).path) : undefined;
+  const { path } = targetOf(request);
+  return wantsWebSocket(request) ? (mounts.get(path) ?? mounts.get(path.replace(/(?<=[^/])\/$/, ""))) : undefined;
 }
 
 function isUsersUpgrade(server: Server, mounts: Map<string, Mount>, request: IncomingMessage): boolean {

@@ -71,7 +71,7 @@ export class Upgrades {
     if (refusal !== undefined) return answer("403 Forbidden", `${refusal}\n`);
     const isListed = origin === undefined || admitsOrigin(this.#options.settings.origins, origin);
     if (!isListed && this.#options.admitsOrigin?.(origin, host) !== true) return FORBIDDEN;
-    return path === this.#options.path ? undefined : NOT_FOUND;
+    return path === this.#options.path || path === `${this.#options.path}/` ? undefined : NOT_FOUND;
   }
 
   #take(webSocket: WebSocket, { socket }: IncomingMessage): void {

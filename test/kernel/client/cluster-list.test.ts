@@ -45,6 +45,13 @@ test("TLS addresses need no port, and other schemes stay as they are", () => {
   );
 });
 
+test("the final slash of a path stays, unless the address is that of a named node", () => {
+  assert.equal(
+    addressesOf("https://p/cluster/, h:1/, h:2/x, a=ws://h:3/x/").map(({ url }) => url),
+    ["wss://p/cluster/", "ws://h:1", "ws://h:2/x", "ws://h:3/x"],
+  );
+});
+
 test("arrays and records take the same spellings, unless their transport accepts the address as it is", () => {
   const urls = (...given: Parameters<typeof addressesOf>) => addressesOf(...given).map(({ url }) => url);
   assert.equal(urls("a=h:1, http://h:2,".split(","), webSocket()), ["ws://h:1", "ws://h:2"]);

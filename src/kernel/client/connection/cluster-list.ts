@@ -151,13 +151,18 @@ function entriesOf(text: string, option: string): GivenAddress[] {
 
 function entryOf(part: string, option: string): GivenAddress {
   const [, id, address = part] = /^([^=:/?#]*)=(.*)$/.exec(part) ?? [];
-  if (id === undefined) return { id, url: normalizeAddress(address, option) };
+  if (id === undefined) return { id, url: withFinalSlash(normalizeAddress(address, option), address) };
   const entry = `${option} has ${JSON.stringify(part)}`;
   if (/["'`]/.test(id)) throw invalid(`${entry}, which has an unmatched quote`);
   if (!/^[\w.-]{1,64}$/.test(id)) throw invalid(`${entry}: an id is 1 to 64 letters, digits, ".", "_" or "-"`);
   if (address === "" || /^[\w.-]*=/.test(address))
     throw invalid(`${entry}, which gives no address for ${id}; write it as ${id}=${EXAMPLE}`);
   return { id, url: normalizeAddress(address, option) };
+}
+
+/** An address without an id may be that of a proxy, for which `/cluster/` and `/cluster` are different paths. */
+function withFinalSlash(url: string, given: string): string {
+  return given.endsWith("/") && /^wss?:\/\/[^/]+\/.*[^/]$/.test(url) ? `${url}/` : url;
 }
 
 /** Removes quotes that enclose the whole text. */
