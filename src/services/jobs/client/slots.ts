@@ -71,8 +71,15 @@ function parse({ cron, timeZone = "UTC" }: Timing): Cron {
     lastParsed = { cron, timeZone, parsed };
     return parsed;
   } catch (error) {
-    throw invalidOption("cron", `cron ${JSON.stringify(cron.slice(0, 100))} is invalid: ${(error as Error).message}`);
+    throw invalidOption("cron", `cron ${JSON.stringify(cron.slice(0, 100))} is invalid: ${mistakeOf(cron, error)}`);
   }
+}
+
+/** croner's texts name its own classes, and a number of fields that is not accepted here. */
+function mistakeOf(cron: string, error: unknown): string {
+  const fields = cron.trim().split(/\s+/).length;
+  if (fields !== 5 && fields !== 6) return 'give five fields, as in "0 9 * * *", or six with the seconds first';
+  return (error as Error).message.replace(/^Cron\w*: /, "").replace(/^configuration entry \d+ \((.*)\)/, '"$1"');
 }
 
 function isTimeZone(timeZone: unknown): boolean {
