@@ -51,6 +51,10 @@ task.put("/approvals/:turn", async (c) => {
   const { id, turn } = c.req.param();
   return c.json(await jobs.send("agent", id, `approval ${turn}`, (await c.req.text()) === "yes"));
 });
+task.get("/approvals/:turn", async (c) => {
+  const { id, turn } = c.req.param();
+  return c.json((await jobs.stepResult("agent", id, `approval ${turn}`)) ?? null);
+});
 task.get("/transcript", async (c) => c.json(await jobs.result("agent", c.req.param("id"))));
 task.get("/events", ({ req }) => jobs.events("agent", req.param("id"), new Request(req.raw, { signal: stop.signal })));
 const server = serve({ fetch: web.fetch, port: Number(PORT), hostname }, () =>

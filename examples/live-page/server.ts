@@ -80,10 +80,11 @@ async function stream(browser: ServerResponse): Promise<void> {
 }
 
 const server = createServer(async ({ method, url = "" }, response) => {
-  const [, drink, id] = /^\/orders\/(espresso|latte|tea)\/([\w-]{1,64})$/.exec(url) ?? [];
+  const [path = ""] = url.split("?");
+  const [, drink, id] = /^\/orders\/(espresso|latte|tea)\/([\w-]{1,64})$/.exec(path) ?? [];
   try {
-    if (url === "/") response.writeHead(200, { "content-type": "text/html; charset=utf-8" }).end(page);
-    else if (url === "/events") await stream(response);
+    if (path === "/") response.writeHead(200, { "content-type": "text/html; charset=utf-8" }).end(page);
+    else if (path === "/events") await stream(response);
     else if (method === "PUT" && drink && id) {
       await place({ id, drink, placedAt: Date.now() });
       response.writeHead(204).end();

@@ -99,6 +99,7 @@ test("every tab ends with the transcript and exact credits, through a kill of th
   assert.is(await first.evaluate("document.documentElement.scrollWidth"), 360);
   await screenshot(first, "agent");
 
+  await first.getByLabel("Task").fill("Once more.");
   await first.getByRole("button", { name: "Start" }).click();
   await first.getByRole("button", { name: "Refuse" }).click();
   await first.getByText("The task is done.").waitFor();
@@ -111,6 +112,55 @@ test("every tab ends with the transcript and exact credits, through a kill of th
   await first.goto(`${url}#refused`);
   await first.getByText("This task does not exist").waitFor();
   assert.equal([await transcriptOn(first), faults], [[], []]);
+});
+
+test("one click is one task and one answer, selected text stays, and an idle page is current", async () => {
+  await using browser = await launchChromium();
+  await using main = startExample("agent/main.ts");
+  const url = await main.printed(/Open (\S+) /);
+  const faults = [];
+  const [page, idle, other] = await Promise.all([1, 2, 3].map(() => newPage(browser, faults)));
+  for (const one of [page, idle]) await one.goto(url);
+  await idle.getByText("100 credits").waitFor();
+  const tasks = new Set();
+  page.on("request", (request) => request.method() === "PUT" && tasks.add(request.url()));
+  // The first try gets through, and loses its answer.
+  await page.route("**/tasks/*", (route) => route.fetch().then(() => route.fulfill({ status: 408 })), { times: 1 });
+  const start = page.getByRole("button", { name: "Start" });
+  await start.click();
+  await page.getByText("has not confirmed that").waitFor();
+  await start.dblclick();
+  await writerOf(page, "draft");
+  assert.ok(await start.isDisabled(), "a second click that comes after the reply starts nothing");
+  await page.evaluate('getSelection().selectAllChildren(document.querySelector("main p"))');
+  await page.evaluate('getSelection().extend(document.querySelectorAll("main p")[1].firstChild, 4)');
+  const selected = await page.evaluate("`${getSelection()}`");
+  await page.getByRole("button", { name: "Approve" }).waitFor();
+  assert.equal([await page.evaluate("`${getSelection()}`"), tasks.size], [selected, 1]);
+  assert.match(selected, /^Mail the team.*Copy$/s);
+  await idle.getByText("99 credits").waitFor();
+  await idle.locator("nav a").waitFor();
+
+  // These two tabs hear nothing more of the stream, as if the task waited for a slot. One cannot ask for the answer.
+  const task = page.url();
+  const question = `data: ${JSON.stringify({ keep: 0, step: "question 0", values: ["May I?"] })}\nretry: 1000000\n\n`;
+  await other.route("**/approvals/0", (route) =>
+    route.request().method() === "GET" ? route.fulfill({ json: null }) : route.continue(),
+  );
+  for (const one of [idle, other]) {
+    await one.route("**/events", (route) => route.fulfill({ contentType: "text/event-stream", body: question }));
+    await one.goto(task);
+    await one.getByRole("button", { name: "Refuse" }).waitFor();
+  }
+  const isHiddenAtOnce = '(document.querySelector("#approve").click(), document.querySelector("#decision").hidden)';
+  assert.ok(await page.evaluate(isHiddenAtOnce));
+  await idle.getByText("The question is answered.").waitFor();
+  assert.ok(await idle.locator("#decision").isHidden());
+  await other.getByRole("button", { name: "Refuse" }).click();
+  await other.getByText("Your answer came too late").waitFor();
+  await page.getByText("The task is done.").waitFor();
+  assert.equal([(await transcriptOn(page))[3], faults], ["The mail is sent.", []]);
+  assert.is(await (await fetch(`${url}credits`)).json(), 98);
 });
 
 test("the page connects again after a load balancer's error page", async () => {

@@ -64,7 +64,7 @@ test("every tab shows every order, though an instance is killed while it brews",
   assert.match(main.output, /brewing espresso.*brewing espresso/s);
 
   await printed(/ended.*(serving)/s);
-  const late = await openTab(browser, url, faults);
+  const late = await openTab(browser, `${url}?from=mail`, faults);
   await order(late, "Tea");
   const folder = process.env["VIEWSTAMP_SCREENSHOTS"];
   if (folder !== undefined) await late.page.screenshot({ path: join(folder, "live-page.png") });
