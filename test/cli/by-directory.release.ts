@@ -235,6 +235,9 @@ test("ui serves the dashboard to the first user of its link, and to no other cal
   assert.match((await call("overview", {})).message, "does not answer");
   const app = await node(data, { secret });
   await app.kv.get("k");
+  const large = { action: "add", queue: "large", json: `"${"é".repeat(1_500_000)}"`, options: { id: "j" } };
+  assert.is((await call("act", large)).isChanged, true);
+  assert.is((await app.jobs.get("large", "j"))?.data.length, 1_500_000);
   assert.equal(await call("act", { action: "add", queue: "mail", json: '"é"', options: { id: "j" } }), {
     isChanged: true,
     changed: 1,

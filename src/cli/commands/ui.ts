@@ -13,9 +13,9 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { askDashboard } from "../../hosting/host/dashboard-requests.ts";
 import { type Reached, reachNode } from "../../hosting/host/reach.ts";
+import { MAX_CHANGE_BYTES } from "../../hosting/http/dashboard/api.ts";
 import { errorBody, HttpError, statusOf } from "../../hosting/http/errors.ts";
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
-import { MAX_FRAME_BYTES } from "../../kernel/protocol/transport.ts";
 import { type Arguments, variableNote } from "../arguments.ts";
 import type { Command } from "../command.ts";
 import { dataOption, transportOf } from "../connection.ts";
@@ -24,7 +24,6 @@ import { onInterruption } from "../interruption.ts";
 import type { Terminal } from "../output/terminal.ts";
 import { existingDirectory } from "./log.ts";
 
-const MAX_BODY_BYTES = MAX_FRAME_BYTES / 2;
 const MAX_CONNECTIONS = 128;
 /** Any port, because a tunnel may change it. */
 const LOOPBACK_HOST = /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i;
@@ -147,8 +146,8 @@ async function bodyOf(request: IncomingMessage): Promise<Uint8Array> {
   let bytes = 0;
   for await (const chunk of request) {
     bytes += chunk.length;
-    if (bytes <= MAX_BODY_BYTES) chunks.push(chunk);
+    if (bytes <= MAX_CHANGE_BYTES) chunks.push(chunk);
   }
-  if (bytes > MAX_BODY_BYTES) throw new HttpError("TooLarge", `the body is larger than ${MAX_BODY_BYTES} bytes`);
+  if (bytes > MAX_CHANGE_BYTES) throw new HttpError("TooLarge", `the body is larger than ${MAX_CHANGE_BYTES} bytes`);
   return Buffer.concat(chunks);
 }

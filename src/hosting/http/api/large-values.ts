@@ -64,7 +64,7 @@ function reserveLarge(caller: ApiCaller, bytes: number): void {
 }
 
 /** What the objects and slots of this JSON take once it is parsed. That can be twenty times its length. */
-function structureBytesOf(json: Uint8Array): number {
+export function structureBytesOf(json: Uint8Array): number {
   const [quote, backslash, comma, colon, brace, bracket] = new TextEncoder().encode('"\\,:{[');
   let bytes = 0;
   for (let at = 0, isInString = false; at < json.length; at++) {

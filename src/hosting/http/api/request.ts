@@ -74,7 +74,7 @@ function checkWholeAndPlain(headers: HttpRequest["headers"]): void {
 
 /** Stops reading at the limit, whatever `Content-Length` claims. `reserve` is called for each chunk, and may throw. */
 export async function bytesOf(
-  request: HttpRequest,
+  request: Pick<HttpRequest, "headers" | "read">,
   maxBytes: number,
   reserve: (bytes: number) => void,
 ): Promise<Uint8Array<ArrayBuffer>> {

@@ -21,13 +21,18 @@ import type {
   WorkerInfo,
 } from "../../../services/jobs/machine/calls.ts";
 import type { StepRef } from "../../../services/jobs/machine/control-calls.ts";
+import { MAX_JSON_BYTES } from "../../../services/jobs/machine/limits.ts";
 import type { PartRef, Parts } from "../../../services/jobs/machine/part-calls.ts";
 
 export const PAGE_ROWS = 100;
+/** The most JSON that a change of jobs may have. Any other call has far less. */
+export const MAX_CHANGE_BYTES: number = MAX_JSON_BYTES;
 
 /** The headers of an answer that name its node, and that mark a node which follows no serving primary. */
 export const NODE_HEADER = "Viewstamp-Node";
 export const BEHIND_HEADER = "Viewstamp-Behind";
+/** How many milliseconds the node has worked on the answer. */
+export const WORK_HEADER = "Viewstamp-Work-Ms";
 
 /** The answer to a call that has failed. */
 export interface Refusal {
@@ -200,10 +205,21 @@ export interface Steal {
   readonly endsDelay?: boolean | undefined;
 }
 
+export interface Stolen {
+  readonly isStolen: boolean;
+  /** The holders that have joined a shared lock since it was shown, and so keep it: their number, and the first few. */
+  readonly spared?: { readonly total: number; readonly rows: readonly Pick<LockRequest, "owner" | "session">[] };
+}
+
+/** Selects jobs within a queue. `awaits` is the beginning of a message's name. */
+export type Filter = { readonly [Name in FilterName]?: string | undefined };
+export type FilterName = (typeof FILTER_NAMES)[number];
+export const FILTER_NAMES = ["group", "key", "tag", "awaits"] as const;
+
 /** Where a listing continues in each state that has more jobs. The empty string is a state's beginning. */
 export type JobCursor = { readonly [State in JobState]?: string | undefined };
 
-export interface JobSearch extends JobFilter {
+export interface JobSearch extends Filter {
   readonly queue: string;
   /** A part of the id; empty for all. */
   readonly search: string;
@@ -226,7 +242,7 @@ export interface JobList extends Page<JobRow, JobCursor> {
   readonly dueSlots: number;
 }
 
-export interface JobSelection extends JobFilter {
+export interface JobSelection extends Filter {
   readonly queue: string;
   readonly state: JobState;
 }
@@ -275,6 +291,8 @@ export interface Acted {
   readonly changed?: number;
   /** The jobs that a retry of all has passed over. */
   readonly remaining?: number;
+  /** Whether more jobs have matched than one request changes. */
+  readonly hasMore?: boolean;
   /** The jobs that an earlier try of the same request has added. */
   readonly repeated?: number;
   /** The job that was added, if it is a single one. */
@@ -285,6 +303,8 @@ export type JobAction = { readonly queue: string } & (
   | { readonly action: "retry" | "retrySteps" | "cancel" | "stopUndoing" | "runNow" | "remove"; readonly id: string }
   | { readonly action: "send"; readonly id: string; readonly name: string; readonly json: string }
   | ({ readonly action: "retryAll" | "cancelAll"; readonly state: JobState } & JobFilter)
+  /** For a tag or `awaits`. A node that does not know these filters refuses the action, and does not ignore them. */
+  | ({ readonly action: "retryEach" | "cancelEach"; readonly state: JobState } & Filter)
   | { readonly action: "pause" | "resume"; readonly group?: string | undefined }
   | { readonly action: "configure"; readonly limits: object }
   | ({ readonly action: "add"; readonly json: string; readonly options: object } & Repeatable)
@@ -319,7 +339,7 @@ export interface StreamTexts {
   readonly hasMore: boolean;
 }
 
-/** The input and the result of each `POST /ui/api/NAME`. */
+/** The input and the result of each `POST /ui/api/NAME`. The input of a change also has its `deadline`. */
 export interface Calls {
   readonly overview: [input: object, result: Overview];
   readonly locks: [input: LockSearch, result: LockPage];
@@ -344,5 +364,5 @@ export interface Calls {
   readonly part: [input: PartRef, result: { readonly part?: unknown }];
   readonly troubles: [input: object, result: JobProblems];
   readonly act: [input: JobAction, result: Acted];
-  readonly steal: [input: Steal, result: { readonly isStolen: boolean }];
+  readonly steal: [input: Steal, result: Stolen];
 }

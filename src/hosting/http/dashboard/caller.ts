@@ -12,6 +12,7 @@ import type { CalledMachine } from "../../../kernel/client/service.ts";
 import { outcomeOf } from "../../../kernel/client/session/outcome.ts";
 import type { Need } from "../../../kernel/protocol/access.ts";
 import { encodeCall } from "../../../kernel/protocol/calls.ts";
+import type { Deadline } from "../../../kernel/protocol/deadline.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { readableStatus } from "../../../kernel/protocol/memory-uses.ts";
 import type { HttpNode, Inspection } from "../../../kernel/replica/monitor.ts";
@@ -29,6 +30,7 @@ export class Caller {
   readonly principal: Principal | undefined;
   /** The node forwards this credential when it asks other nodes on the caller's behalf. */
   readonly credential: string | undefined;
+  readonly #deadline: Deadline | undefined;
 
   /** @throws {ViewstampError} `Unauthorized` */
   static async of(node: HttpNode, request: Request): Promise<Caller> {
@@ -36,10 +38,16 @@ export class Caller {
     return new Caller(node, principal, request.headers.get("Authorization")?.split(" ").at(-1));
   }
 
-  constructor(node: HttpNode, principal: Principal | undefined, credential: string | undefined) {
+  constructor(node: HttpNode, principal: Principal | undefined, credential: string | undefined, deadline?: Deadline) {
     this.node = node;
     this.principal = principal;
     this.credential = credential;
+    this.#deadline = deadline;
+  }
+
+  /** The same caller, whose commands no primary appends after the deadline. */
+  until(deadline: Deadline | undefined): Caller {
+    return new Caller(this.node, this.principal, this.credential, deadline);
   }
 
   may(need: Need): boolean {
@@ -70,6 +78,7 @@ export class Caller {
     const { acceptors, clusterId } = (await this.inspect()).status;
     if (clusterId === "") throw new ViewstampError("NoQuorum", NO_CLUSTER);
     const cluster = [...new Set([node.advertised(), ...acceptors.map(({ url }) => url)])];
+    const admission = this.may("admin") ? { urgent: true } : { machines: [machine] };
     return startCore({
       services: CLIENT_SERVICES,
       cluster,
@@ -78,7 +87,7 @@ export class Caller {
       transport,
       environment,
       machines: [machine],
-      ...(this.may("admin") && { requiredMachines: () => ({ urgent: true }) }),
+      requiredMachines: () => ({ ...admission, deadline: this.#deadline }),
       timeoutMs: CALL_TIMEOUT_MS,
     });
   }

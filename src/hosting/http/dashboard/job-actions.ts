@@ -8,11 +8,13 @@ import { type MachineClient, typedClient } from "../../../kernel/client/connect.
 import type { ClientCore } from "../../../kernel/client/contract.ts";
 import { MachineError } from "../../../kernel/protocol/errors.ts";
 import { commit } from "../../../services/commit/client.ts";
-import { changeSelected, type Send } from "../../../services/jobs/client/bulk.ts";
+import type { Send } from "../../../services/jobs/client/bulk.ts";
 import { JobClient } from "../../../services/jobs/client/client.ts";
 import { setPaused } from "../../../services/jobs/client/managing.ts";
 import { Upload, uploading } from "../../../services/jobs/client/parts.ts";
+import { capture } from "../../../services/jobs/client/values.ts";
 import type { Added, FoundSchedule, ScheduleInput } from "../../../services/jobs/machine/calls.ts";
+import { MAX_DATA_BYTES } from "../../../services/jobs/machine/limits.ts";
 import { type JobsMachine, viewstampJobs } from "../../../services/jobs/machine/machine.ts";
 import { parsedSchedule, withDate } from "../api/jobs.ts";
 import { slotsOf, takeLargeValues } from "../api/large-values.ts";
@@ -20,6 +22,7 @@ import { jsonOf } from "../api/request.ts";
 import { invalidInput } from "../errors.ts";
 import type { Acted, JobAction } from "./api.ts";
 import { CALL_TIMEOUT_MS, type Caller } from "./caller.ts";
+import { changeJobs } from "./job-bulk.ts";
 import { queueRight } from "./jobs.ts";
 import { checked } from "./refusals.ts";
 
@@ -39,9 +42,7 @@ export async function actOnJobs(caller: Caller, input: JobAction): Promise<Acted
       return job?.added ? { isChanged: true, id: job.id } : { isChanged: false };
     }
     if (!("state" in input)) return { isChanged: await perform(input, client, jobs) };
-    const { action, ...selection } = input;
-    const { changed, skipped } = await changeSelected(senderOf(client), action, selection);
-    return { isChanged: changed > 0, changed, remaining: skipped };
+    return await changeJobs(caller, senderOf(client), input);
   } finally {
     await jobs.close();
   }
@@ -165,6 +166,7 @@ async function declare(client: Client, schedule: ScheduleInput): Promise<boolean
 /** Parsing an expression takes the node's time, so its length is checked before its first slot is known. */
 function validSchedule(spec: ScheduleInput): ScheduleInput {
   valid("schedule", { ...spec, nextAt: spec.cron === undefined ? undefined : 0 });
+  capture(spec.data, "the data", MAX_DATA_BYTES);
   return spec;
 }
 

@@ -3,10 +3,19 @@
  * @module
  */
 import { previewOf, previewOfField, standingOf } from "../../../services/jobs/client/describing.ts";
-import type { JobInfo, JobPage, JobState } from "../../../services/jobs/machine/calls.ts";
-import { JOB_STATES } from "../../../services/jobs/machine/limits.ts";
+import type { JobInfo, JobPage, JobState, ListInput } from "../../../services/jobs/machine/calls.ts";
+import { JOB_STATES, MAX_BATCH } from "../../../services/jobs/machine/limits.ts";
 import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
-import { type JobCursor, type JobRow, type JobSearch, PAGE_ROWS, type Page } from "./api.ts";
+import { invalidInput } from "../errors.ts";
+import {
+  type Filter,
+  type JobCursor,
+  type JobRow,
+  type JobSearch,
+  type JobSelection,
+  PAGE_ROWS,
+  type Page,
+} from "./api.ts";
 import type { Caller } from "./caller.ts";
 
 const PREVIEW_LENGTH = 200;
@@ -21,6 +30,8 @@ export async function findJobs(
 ): Promise<Page<JobRow, JobCursor>> {
   const wanted = { ...given, search: given.search.trim() };
   const { rows, next } = await mergedPage(caller, wanted, limit);
+  // Only the machine knows every message that a job awaits.
+  if (wanted.awaits !== undefined) return { rows, next };
   const exact = wanted.after === undefined ? await exactMatch(caller, wanted) : [];
   return { rows: [...exact, ...rows.filter(({ id }) => id !== wanted.search)], next };
 }
@@ -29,7 +40,26 @@ async function exactMatch(caller: Caller, wanted: JobSearch): Promise<JobRow[]> 
   const { queue, search: id } = wanted;
   const job = id === "" ? undefined : await caller.query<JobInfo | undefined>(viewstampJobs.name, "get", { queue, id });
   const isWanted = (field: "state" | "group" | "key"): boolean => (wanted[field] ?? job?.[field]) === job?.[field];
-  return job !== undefined && isWanted("state") && isWanted("group") && isWanted("key") ? [rowOf(job)] : [];
+  const hasTag = wanted.tag === undefined || job?.tags?.includes(wanted.tag);
+  return job && hasTag && isWanted("state") && isWanted("group") && isWanted("key") ? [rowOf(job)] : [];
+}
+
+/** Every selected job, page by page. A page may be empty. The caller must be allowed to read the queue. */
+export async function* pagesOf(caller: Caller, selection: JobSelection): AsyncGenerator<JobPage> {
+  let after: string | undefined;
+  do {
+    const page = await listPage(caller, { ...selection, after, limit: MAX_BATCH });
+    yield page;
+    after = page.next;
+  } while (after !== undefined);
+}
+
+async function listPage(caller: Caller, { tag, ...input }: ListInput & Filter): Promise<JobPage> {
+  if ((tag ?? input.awaits) !== undefined && (await caller.versionOf(viewstampJobs.name)) < 7)
+    throw invalidInput(
+      "jobs can be found by tag or by message only once the cluster has switched to version 7 of jobs",
+    );
+  return caller.query(viewstampJobs.name, "list", { ...input, ...(tag !== undefined && { tags: [tag] }) });
 }
 
 async function mergedPage(caller: Caller, wanted: JobSearch, limit: number): Promise<Page<JobRow, JobCursor>> {
@@ -72,7 +102,7 @@ async function pageOfState(
       after: next || undefined,
       limit: limit - rows.length,
     };
-    const page: JobPage = await caller.query(viewstampJobs.name, "list", input);
+    const page: JobPage = await listPage(caller, input);
     rows.push(...page.jobs.map(rowOf));
     next = page.next;
   }

@@ -10,14 +10,12 @@ import { jobsWithoutWorker, previewOf, standingOf, timelineOf } from "../../../s
 import type {
   FoundSchedule,
   JobInfo,
-  JobPage,
   JobRef,
   NamePage,
   QueueInfo,
   ScheduleInfo,
 } from "../../../services/jobs/machine/calls.ts";
 import type { StepRef, StepResult } from "../../../services/jobs/machine/control-calls.ts";
-import { MAX_BATCH } from "../../../services/jobs/machine/limits.ts";
 import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
 import type { PartRef } from "../../../services/jobs/machine/part-calls.ts";
 import type {
@@ -32,8 +30,9 @@ import type {
   ScheduleDetail,
   ScheduleRow,
 } from "./api.ts";
+import { FILTER_NAMES } from "./api.ts";
 import type { Caller } from "./caller.ts";
-import { findJobs } from "./job-search.ts";
+import { findJobs, pagesOf } from "./job-search.ts";
 
 const MACHINE = viewstampJobs.name;
 const SHOWN_UNATTENDED = 3;
@@ -98,8 +97,9 @@ async function scheduleRowOf(caller: Caller, { data, ...row }: ScheduleInfo): Pr
 
 export async function listJobs(caller: Caller, search: Calls["jobs"][0]): Promise<Calls["jobs"][1]> {
   caller.require(queueRight("read", search.queue));
-  const { queue, state = "waiting", after, group, key } = search;
-  const isWhole = state === "waiting" && search.search === "" && (after ?? group ?? key) === undefined;
+  const { queue, state = "waiting", after } = search;
+  const isFiltered = search.search !== "" || FILTER_NAMES.some((name) => search[name] !== undefined);
+  const isWhole = state === "waiting" && !isFiltered && after === undefined;
   const before = isWhole ? await idleWaiting(caller, queue) : 0;
   const page = await findJobs(caller, search);
   if (before === 0 || page.next !== undefined) return { ...page, dueSlots: 0 };
@@ -114,17 +114,15 @@ async function idleWaiting(caller: Caller, queue: string): Promise<number> {
   return info !== undefined && (info.workers === 0 || info.isPaused) ? info.counts.waiting : 0;
 }
 
-/** The machine counts only by state, so a group or key is counted by listing it, for a bounded number of pages. */
+/** The machine counts only by state, so filtered jobs are counted by listing them, for a bounded number of pages. */
 export async function countJobs(caller: Caller, selection: JobSelection): Promise<Calls["count"][1]> {
   caller.require(queueRight("read", selection.queue));
   let [jobs, pages] = [0, 0];
-  let after: string | undefined;
-  do {
-    const page: JobPage = await caller.query(MACHINE, "list", { ...selection, after, limit: MAX_BATCH });
+  for await (const page of pagesOf(caller, selection)) {
     jobs += page.jobs.length;
-    after = page.next;
-  } while (after !== undefined && ++pages < MAX_COUNTED_PAGES);
-  return { jobs, isComplete: after === undefined };
+    if (++pages === MAX_COUNTED_PAGES) return { jobs, isComplete: page.next === undefined };
+  }
+  return { jobs, isComplete: true };
 }
 
 /** The newest failed jobs can only be in the queues that failed last. */

@@ -4,6 +4,7 @@
  */
 import * as v from "valibot";
 import { RENEWAL_ADVICE } from "../../../kernel/auth/credentials.ts";
+import { PAST_DEADLINE } from "../../../kernel/protocol/deadline.ts";
 import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { errorBody, statusOf } from "../errors.ts";
 import type { Refusal } from "./api.ts";
@@ -68,9 +69,14 @@ export function refusalResponse(error: unknown): Response {
   return Response.json(refusal, { status: statusOf(error) });
 }
 
-/** A client's errors name calls, refusal codes and sockets. */
+/** A client's errors name calls, refusal codes, sockets and options. */
 function plain(error: unknown, message: string): string {
+  const { bytes, most, max = most } = hasCode(error, "InvalidInput") ? (error as ViewstampError).data : {};
+  if (bytes !== undefined && typeof max === "number")
+    return `what you have entered is too large: the limit is ${Math.floor(max / 1024).toLocaleString("en-US")} KiB`;
+  if (errorBody(error).code === "TooLarge") return "what you have entered is too large for this node";
   const cause = hasCode(error, "Timeout") ? (error as Error).cause : undefined;
+  if (hasCode(cause, "Busy") && cause.message.includes(PAST_DEADLINE)) return "it has not reached the primary in time";
   // If no node admits the connection, the text has their reason, such as a limit.
   if (hasCode(cause, "Busy", "NoQuorum") && !cause.message.startsWith("no node answers"))
     return "the cluster does not take changes at the moment; the Overview says why";

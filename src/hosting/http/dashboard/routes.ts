@@ -3,15 +3,16 @@
  * @module
  */
 import { Hono } from "hono";
-import { bodyLimit } from "hono/body-limit";
 import * as v from "valibot";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { HttpNode } from "../../../kernel/replica/monitor.ts";
+import { BULK_STATES } from "../../../services/jobs/machine/controls.ts";
 import { JOB_STATES } from "../../../services/jobs/machine/limits.ts";
+import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
 import { keySchema, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../../../services/kv/values.ts";
 import { MAX_NAME_LENGTH } from "../../../services/locks/machine/messages.ts";
-import { invalidInput } from "../errors.ts";
-import { BEHIND_HEADER, type Calls, NODE_HEADER, PAGE_ROWS } from "./api.ts";
+import { RequestMemory } from "../api/request-memory.ts";
+import { BEHIND_HEADER, type Calls, MAX_CHANGE_BYTES, NODE_HEADER, PAGE_ROWS, WORK_HEADER } from "./api.ts";
 import { Caller } from "./caller.ts";
 import { actOnJobs } from "./job-actions.ts";
 import { readStreamTexts } from "./job-stream.ts";
@@ -34,13 +35,16 @@ import { searchLocks } from "./locks.ts";
 import { listMachines, listRows } from "./machines.ts";
 import { Overviews } from "./overview.ts";
 import { checked, refusalResponse } from "./refusals.ts";
+import { USUAL_BODY_BYTES, withBody } from "./request-body.ts";
 import { listSessions } from "./sessions.ts";
 import { stealLock } from "./steal.ts";
 
-/** Space for the longest key and value, with every character escaped. */
-const MAX_BODY_BYTES = 512 * 1024;
 /** Counted apart from `maxClients`, because an operator needs the dashboard most when that limit is reached. */
 const MAX_RUNNING = 64;
+
+const WITH_DEADLINE = v.object({
+  deadline: v.optional(v.array(v.object({ run: v.string(), monotonicMs: v.number(), wallMs: v.number() }))),
+});
 
 export function dashboardRoutes(node: HttpNode): Hono {
   const app = new Hono();
@@ -49,12 +53,7 @@ export function dashboardRoutes(node: HttpNode): Hono {
     return context.html(HTML, 200, { "Content-Security-Policy": POLICY, "Referrer-Policy": "same-origin" });
   });
 
-  const limit = bodyLimit({
-    maxSize: MAX_BODY_BYTES,
-    onError: () => {
-      throw invalidInput(`the body is larger than ${MAX_BODY_BYTES} bytes`);
-    },
-  });
+  const memory = new RequestMemory(node.heapBytes);
   let running = 0;
   // Reads are POST requests too: a name may be too long for a URL, and need not be valid Unicode.
   const call = <Name extends keyof Calls>(
@@ -62,20 +61,30 @@ export function dashboardRoutes(node: HttpNode): Hono {
     schema: v.GenericSchema<Calls[Name][0]>,
     run: (caller: Caller, input: Calls[Name][0]) => Promise<Calls[Name][1]>,
   ): void => {
-    const answer = async (request: Request): Promise<Response> => {
-      const caller = await Caller.of(node, request);
-      const input = await inputOf(request, schema);
+    const answer = async (caller: Caller, body: unknown): Promise<Response> => {
+      const [input, { deadline }] = [checked(schema, body), checked(WITH_DEADLINE, body)];
       if (running === MAX_RUNNING) {
         node.refused("OVERLOADED");
         throw new ViewstampError("Overloaded", `this node is answering ${MAX_RUNNING} dashboard requests: try again`);
       }
       running++;
-      const result = await run(caller, input).finally(() => running--);
-      const isBehind = await caller.isBehind();
-      const headers = { [NODE_HEADER]: encodeURIComponent(node.id), ...(isBehind && { [BEHIND_HEADER]: "true" }) };
+      const start = node.environment.now();
+      const result = await run(caller.until(deadline), input).finally(() => running--);
+      const headers = {
+        [NODE_HEADER]: encodeURIComponent(node.id),
+        [WORK_HEADER]: `${Math.round(node.environment.now() - start)}`,
+        ...((await caller.isBehind()) && { [BEHIND_HEADER]: "true" }),
+      };
       return Response.json(result, { headers });
     };
-    app.post(`/ui/api/${name}`, limit, ({ req }) => answer(req.raw).catch(refusalResponse));
+    const admit = async (request: Request): Promise<Response> => {
+      const caller = await Caller.of(node, request);
+      const mayBeLarge = name === "act" && caller.mayWriteSome(viewstampJobs.name);
+      return withBody(request, mayBeLarge ? MAX_CHANGE_BYTES : USUAL_BODY_BYTES, memory, (body) =>
+        answer(caller, body),
+      );
+    };
+    app.post(`/ui/api/${name}`, ({ req }) => admit(req.raw).catch(refusalResponse));
   };
 
   const name = v.pipe(v.string(), v.maxLength(MAX_NAME_LENGTH));
@@ -111,9 +120,10 @@ export function dashboardRoutes(node: HttpNode): Hono {
   call("workers", v.object({ queue, after }), listWorkers);
   call("paused", v.object({ queue, after }), listPausedGroups);
   const [group, key] = [v.optional(v.string()), v.optional(v.string())];
-  const filter = { search: v.string(), state: v.optional(state), group, key, newestFirst: v.optional(v.boolean()) };
-  call("jobs", v.object({ queue, ...filter, after: v.optional(v.record(state, after)) }), listJobs);
-  call("count", v.object({ queue, state, group, key }), countJobs);
+  const filter = { group, key, tag: v.optional(v.string()), awaits: v.optional(v.string()) };
+  const listing = { search: v.string(), state: v.optional(state), newestFirst: v.optional(v.boolean()) };
+  call("jobs", v.object({ queue, ...filter, ...listing, after: v.optional(v.record(state, after)) }), listJobs);
+  call("count", v.object({ queue, state, ...filter }), countJobs);
   call("job", v.object({ queue, id: v.string() }), readJob);
   call("step", v.object({ queue, id: v.string(), name }), readStep);
   call("stream", v.object({ queue, id: v.string(), after }), readStreamTexts);
@@ -128,6 +138,8 @@ export function dashboardRoutes(node: HttpNode): Hono {
     }),
     v.object({ action: v.literal("send"), queue, id: v.string(), name, json: v.string() }),
     v.object({ action: v.picklist(["retryAll", "cancelAll"]), queue, state, group, key }),
+    v.object({ action: v.literal("retryEach"), queue, state: v.picklist(BULK_STATES.retryAll), ...filter }),
+    v.object({ action: v.literal("cancelEach"), queue, state: v.picklist(BULK_STATES.cancelAll), ...filter }),
     v.object({ action: v.picklist(["pause", "resume"]), queue, group }),
     v.object({ action: v.literal("configure"), queue, limits: v.looseObject({}) }),
     v.object({ action: v.literal("add"), queue, json: v.string(), options: v.looseObject({}), request }),
@@ -150,13 +162,6 @@ export function dashboardRoutes(node: HttpNode): Hono {
     cachedBy: v.optional(v.string()),
     endsDelay: v.optional(v.boolean()),
   });
-  call("steal", steal, async (caller, input) => ({ isStolen: await stealLock(caller, input) }));
+  call("steal", steal, stealLock);
   return app;
-}
-
-async function inputOf<Input>(request: Request, schema: v.GenericSchema<Input>): Promise<Input> {
-  // A page of another origin cannot send this type without a preflight, so this backs up the origin check.
-  if (request.headers.get("Content-Type") !== "application/json")
-    throw invalidInput("the body must be application/json");
-  return checked(schema, await request.json().catch(() => null));
 }

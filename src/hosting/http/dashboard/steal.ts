@@ -3,23 +3,36 @@ import { hasCode } from "../../../kernel/protocol/errors.ts";
 import { LockClient } from "../../../services/locks/client/client.ts";
 import { type EndGrantsReply, type GrantsToEnd, LOCK_MACHINE } from "../../../services/locks/machine/messages.ts";
 import { invalidInput } from "../errors.ts";
-import type { Steal } from "./api.ts";
+import type { Steal, Stolen } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
-/** Returns `false`, and changes nothing, if every grant that the operator saw has ended. */
-export async function stealLock(caller: Caller, { name, newestToken, cachedBy, endsDelay }: Steal): Promise<boolean> {
+const MAX_NAMED = 10;
+
+/** Changes nothing if every grant that the operator saw has ended. */
+export async function stealLock(caller: Caller, { name, newestToken, cachedBy, endsDelay }: Steal): Promise<Stolen> {
   caller.require("admin");
   const core = await caller.connect(LOCK_MACHINE);
   const locks = new LockClient(core, { cache: false });
   try {
-    if (endsDelay) return await endDelay(core, name, BigInt(newestToken));
-    if (cachedBy !== undefined) return await stealCached(locks, name, cachedBy);
-    const { held } = await locks.query({ names: [name], showsKept: true });
-    const shown = held.map(({ token }) => token!).filter((token) => token <= BigInt(newestToken));
-    return (await locks.steal(name, shown)).length > 0;
+    if (endsDelay) return { isStolen: await endDelay(core, name, BigInt(newestToken)) };
+    if (cachedBy !== undefined) return { isStolen: await stealCached(locks, name, cachedBy) };
+    return await stealShown(locks, name, BigInt(newestToken));
   } finally {
     await locks.close();
   }
+}
+
+async function stealShown(locks: LockClient, name: string, newestToken: bigint): Promise<Stolen> {
+  const holders = async () => (await locks.query({ names: [name], showsKept: true })).held;
+  const before = await holders();
+  const shown = before.map(({ token }) => token!).filter((token) => token <= newestToken);
+  const isStolen = (await locks.steal(name, shown)).length > 0;
+  if (!isStolen || before[0]?.mode !== "shared") return { isStolen };
+  // The steal has been made, so a failure of this read must not fail the request.
+  const after = await holders().catch(() => before);
+  const spared = after.filter(({ mode, token }) => mode === "shared" && token! > newestToken);
+  const rows = spared.slice(0, MAX_NAMED).map(({ owner, clientId }) => ({ owner, session: clientId }));
+  return { isStolen, spared: { total: spared.length, rows } };
 }
 
 /** The operator saw a client and none of its uses, so the client loses the lock in whichever use it is. */

@@ -63,7 +63,7 @@ inBrowser("follows a failover, the loss of the majority, and the loss of its own
   await page.getByText(`there is no majority: ${own} reaches 1 of 3 nodes and needs 2`).waitFor();
   assert.match(await page.locator(".figures").innerText(), /Primary\s+–.*Members\s+1 of 3/s);
   await tab(page, "Locks");
-  await page.getByText("this list may be out of date").waitFor();
+  await page.getByText(/this list may be out of date. It was last current \d.* ago/).waitFor();
   await row(page, "scheduler").waitFor();
 
   await cluster.replicas.get(own)!.stop();

@@ -28,6 +28,8 @@ export function inBrowser(title: string, run: () => Promise<void>): void {
   });
 }
 
+inBrowser.skip = test.skip;
+
 export async function open(url: string, hash = ""): Promise<Page> {
   const page = await closedAfterwards(
     await browser.newContext({ viewport: { width: 1200, height: 800 }, ignoreHTTPSErrors: true }),
@@ -87,6 +89,13 @@ export async function change(page: Page, name: string, fields: Record<string, st
   for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text);
   await page.locator("dialog .danger").click();
   await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+/** Fills in the open dialog, submits it with the keyboard, and waits for the refusal. */
+export async function refused(page: Page, fields: Record<string, string>, text: string | RegExp): Promise<void> {
+  for (const [label, value] of Object.entries(fields)) await field(page, label).fill(value);
+  await page.keyboard.press("Control+Enter");
+  await page.locator("dialog").getByRole("alert").getByText(text).waitFor();
 }
 
 export async function signIn(page: Page, credential: string): Promise<void> {

@@ -4,7 +4,6 @@ import { request } from "node:http";
 import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
-import type { Page } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../../mod.ts";
@@ -30,6 +29,7 @@ import {
   look,
   open,
   press,
+  refused,
   row,
   said,
   signIn,
@@ -38,13 +38,6 @@ import {
 import { closedAfterwards, delayLock, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 const JOBS = { ...CALM, machines: [viewstampJobs] };
-
-/** Fills in the open dialog, submits it with the keyboard, and waits for the refusal. */
-async function refused(page: Page, fields: Record<string, string>, text: string | RegExp): Promise<void> {
-  for (const [label, value] of Object.entries(fields)) await field(page, label).fill(value);
-  await page.keyboard.press("Control+Enter");
-  await page.locator("dialog").getByRole("alert").getByText(text).waitFor();
-}
 
 inBrowser("a refused form names the field and the limit, keeps its text, and can be sent again", async () => {
   const cluster = await Cluster.ready(["a"], JOBS);
@@ -102,7 +95,7 @@ inBrowser("a job's page shows its tags as text, and a step's whole result", asyn
   await page.getByText("word the end").waitFor();
   await look(page, "tags");
   await press(page, "large");
-  const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download step as JSON")]);
+  const [download] = await Promise.all([page.waitForEvent("download"), press(page, "Download large as JSON")]);
   assert.ok((await json(await download.createReadStream())) === `${"word ".repeat(40_000)}the last`);
   await row(page, "(streamed values: 2)").waitFor();
   await page.getByText("second value").waitFor();
@@ -423,6 +416,7 @@ inBrowser("a space at the end of a name is visible, and a mistyped queue is no e
   const jobs = await jobsOf(cluster);
   for (const queue of ["echo", "a rather long queue name"]) await jobs.add(queue, 1, { group: "globex" });
   const page = await open(pageUrl(cluster, "a"), "#jobs?queue=echo");
+  await jobs.add("echo", 1, { group: "globex " });
   await change(page, "Pause group…", { Group: "globex " });
   await said(page, "Paused the group globex␣.");
   await page.getByRole("region", { name: "Paused groups" }).getByText("globex␣").waitFor();

@@ -8,7 +8,9 @@ import {
   duration,
   formattedJson,
   hexDump,
+  itemsIn,
   latency,
+  listText,
 } from "../../../../src/hosting/http/dashboard/page/format.ts";
 import { timeAxis } from "../../../../src/hosting/http/dashboard/page/jobs/time-axis.ts";
 import { inColumns } from "../../../../src/hosting/http/dashboard/page/row-cells.ts";
@@ -31,6 +33,16 @@ test("formatting JSON changes only white space outside strings, and stays small 
   assert.is(formattedJson(' {"a, \\"[b": 1.0 ,"e":{ }}'), '{\n  "a, \\"[b": 1.0,\n  "e": {}\n}');
   for (const other of ["7", "null", '"text"', "{broken"]) assert.is(formattedJson(other), undefined);
   assert.ok(formattedJson("[".repeat(1000) + "]".repeat(1000))!.length < 100_000);
+});
+
+test("a list of any texts is read back from its line, also with a further item", async () => {
+  const item = fc.string({ unit: fc.constantFrom(...'ab ,"\\\n\u00a0\ud800') });
+  const law = fc.property(fc.array(item), (items) => {
+    assert.not.match(listText(items), "\n");
+    assert.equal([itemsIn(listText(items)), itemsIn(`${listText(items)}, new`)], [items, [...items, "new"]]);
+  });
+  await fc.assert(law, { seed: 1, numRuns: 500 });
+  assert.equal(itemsIn(' a b,, 5" disk , "x" y,"\\q"'), ["a b", '5" disk', '"x" y', '"\\q"']);
 });
 
 const columnsOf = (values) =>

@@ -1,10 +1,14 @@
 // Clients for the dashboard's tests. Each is closed after its test.
+
 import { connect } from "../../../../src/entry/client.ts";
 import { connectJobs } from "../../../../src/entry/jobs.ts";
 import { type ConnectLocksOptions, connectLocks } from "../../../../src/entry/locks.ts";
+import { startCore } from "../../../../src/kernel/client/core.ts";
 import type { Transport } from "../../../../src/kernel/protocol/transport.ts";
+import { systemEnvironment as environment } from "../../../../src/kernel/time/environment.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { webSocket } from "../../../../transports/websocket.ts";
+import { PATIENT_CLIENT } from "../../../harness/patient.ts";
 import { cleanUp } from "../../../transports/recorder.ts";
 import type { Cluster } from "../cluster.ts";
 
@@ -43,6 +47,15 @@ export async function delayLock(cluster: Cluster, name: string): Promise<bigint>
 
 export async function kvOf(cluster: Cluster, credential?: string) {
   return closedAfterwards(await connect({ cluster: cluster.urls, machine: kv, credential, sessionTtlMs: 120_000 }));
+}
+
+/** A client of `kv` with an open session, whose deadline is `ms` after a node's reading of its clocks. */
+export async function clientWithin(cluster: Cluster, { run, monotonicMs, wallMs }, ms: number, credential?: string) {
+  const deadline = [{ run, monotonicMs: monotonicMs + ms, wallMs: wallMs + ms }];
+  const options = { ...PATIENT_CLIENT, cluster: cluster.urls, transport: webSocket(), environment, credential };
+  const core = startCore({ ...options, silenceMs: 60_000, machines: [kv], requiredMachines: () => ({ deadline }) });
+  await closedAfterwards(core).openSession();
+  return core;
 }
 
 export async function jobsOf(cluster: Cluster, credential?: string) {

@@ -11,7 +11,7 @@ import { shop } from "../../../harness/shop.ts";
 import { until } from "../../../harness/until.ts";
 import { jobsVersion } from "../../../services/jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
-import { closeAll, delayLock, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
+import { clientWithin, closeAll, delayLock, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 onPacedClock(test);
 test.after.each(closeAll);
@@ -612,6 +612,85 @@ test("the jobs of a group are counted across pages", async () => {
   await (await jobsOf(cluster)).addMany("q", many);
   const { jobs, isComplete } = await callerOf(cluster, "a")("count", { queue: "q", state: "waiting", group: "g1" });
   assert.equal([jobs, isComplete], [1050, true]);
+});
+
+test("a change of all jobs with a tag or an awaited message changes exactly those that its list has", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const name = fc.constantFrom("a", "ab", "b");
+  const job = fc.record({ data: name, group: name, tags: fc.uniqueArray(name) });
+  const filter = fc.record({ tag: name, awaits: name, group: name }, { requiredKeys: [] });
+  let queues = 0;
+  const law = fc.asyncProperty(fc.array(job, { minLength: 6, maxLength: 12 }), filter, async (given, wanted) => {
+    const [queue, all] = [`q${++queues}`, given.map((one, at) => ({ ...one, id: `${at}` }))];
+    await jobs.addMany(queue, all);
+    const worker = jobs.work(queue, (one) => one.waitFor(one.data), { concurrency: 12 });
+    await until("all jobs wait", async () => (await jobs.counts(queue)).delayed === all.length);
+    const { tag, awaits = "", group } = wanted;
+    const matches = (one) =>
+      (!tag || one.tags.includes(tag)) && one.data.startsWith(awaits) && (!group || one.group === group);
+    const idsOf = (list) => list.map(({ id }) => id).sort();
+    const [expected, selection] = [idsOf(all.filter(matches)), { queue, state: "delayed", ...wanted }];
+    assert.equal(idsOf((await call("jobs", { ...selection, search: "" })).rows), expected);
+    assert.is((await call("count", selection)).jobs, expected.length);
+    assert.is((await call("act", { ...selection, action: "cancelEach" })).changed, expected.length);
+    assert.equal(idsOf((await jobs.list(queue, { state: "cancelled" })).jobs), expected);
+    await worker.close();
+  });
+  await fc.assert(law, { seed: 1, numRuns: 8 });
+});
+
+test("version 6 lists jobs, and refuses a tag instead of ignoring it", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(6)] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  await jobs.add("q", 1);
+  assert.is((await call("jobs", { queue: "q", search: "" })).rows.length, 1);
+  assert.match(
+    (await call("act", { action: "cancelEach", queue: "q", state: "waiting", tag: "t" })).message,
+    "version 7",
+  );
+});
+
+test("a retry of the jobs with a tag passes over sagas", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  const handler = async (job) => {
+    await job.step("read", () => 1);
+    await job.step("charge", () => 2, job.id === "saga" ? { undo() {} } : {});
+    throw new PermanentError("no");
+  };
+  const worker = jobs.work("q", handler, { onError() {} });
+  for (const id of ["saga", "plain"]) {
+    await jobs.add("q", 1, { id, tags: ["t"] });
+    await jobs.result("q", id).catch(() => {});
+  }
+  await worker.close();
+  const { changed, remaining } = await call("act", { action: "retryEach", queue: "q", state: "failed", tag: "t" });
+  assert.equal([changed, remaining, (await jobs.get("q", "saga"))?.state], [1, 1, "failed"]);
+});
+
+test("the primary appends no command once either of its clocks has reached the deadline, or in another run", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const { clock } = await cluster.replicas.get("a")!.status();
+  const timely = await clientWithin(cluster, clock, 1e9);
+  await timely.execute("kv", "put", { key: "k", value: "timely" });
+  for (const edit of [{ monotonicMs: clock.monotonicMs - 1e9 }, { wallMs: clock.wallMs - 1e9 }, { run: "earlier" }]) {
+    const late = await clientWithin(cluster, { ...clock, ...edit }, 1e9);
+    late.execute("kv", "put", { key: "k", value: "late" }).catch(() => {});
+    await until("the command is refused", () => late.trouble?.message.includes("after its deadline"));
+    await late.close();
+  }
+  assert.is((await timely.ask("kv", "get", "k")).value, "timely");
+});
+
+test("only a caller that may write jobs can send a large body", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a"], { secret, machines: [viewstampJobs] });
+  const add = { action: "add", queue: "q", json: JSON.stringify("x".repeat(600_000)), options: {} };
+  const addWith = async (right: string) =>
+    callerOf(cluster, "a", await issueCredential({ secret, subject: "ada", rights: [right] }))("act", add);
+  assert.is((await addWith("viewstampJobs:write:q")).isChanged, true);
+  assert.is((await addWith("viewstampJobs:read:q")).code, "TooLarge");
 });
 
 test("refusals name no call, path or code", async () => {

@@ -19,6 +19,8 @@ export interface ConfirmProps {
   readonly outdatedText: string;
   /** Given if the content has fields. It words a refusal with their labels. */
   readonly explain?: ((error: CallError) => string) | undefined;
+  /** Whether closing the dialog would discard something that was typed. */
+  readonly hasTyped?: (() => boolean) | undefined;
   readonly onClose: (isChanged: boolean) => void;
 }
 
@@ -28,9 +30,10 @@ type Progress =
   | { readonly step: "failed" | "outdated" | "doubtful"; readonly text: string };
 
 export function Confirm(props: ConfirmProps): View {
-  const { title, content, action, change, mayDouble, outdatedText, explain, onClose } = props;
+  const { title, content, action, change, mayDouble, outdatedText, explain, hasTyped, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
   const [progress, setProgress] = useState<Progress>({ step: "asking" });
+  const [isLeaving, setLeaving] = useState(false);
   const [isBusy, hasFields] = [progress.step === "sending", explain !== undefined];
   const isOffered = progress.step !== "doubtful" && (hasFields || progress.step !== "outdated");
   const hadNoAnswer = useRef(false);
@@ -42,44 +45,55 @@ export function Confirm(props: ConfirmProps): View {
   // A long form on a small screen would hide its refusal.
   useLayoutEffect(
     () => dialog.current!.querySelector("[role=alert]")?.scrollIntoView({ block: "nearest" }),
-    [progress],
+    [progress, isLeaving],
   );
   const end = (): void => {
     onClose(done.current !== undefined);
     report(done.current);
   };
+  // The operator may have gone to another view while the change was under way.
+  const fail = (step: "failed" | "outdated" | "doubtful", text: string): void =>
+    dialog.current === null ? report(userText(`${action}: ${text}`, 2000), "bad") : setProgress({ step, text });
   const onSubmit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (isBusy || !isOffered) return;
+    setLeaving(false);
     setProgress({ step: "sending" });
     try {
       const outcome = await change();
       const earlier = hadNoAnswer.current
         ? "The try without an answer may have made the change. This one did not. "
         : "";
-      if (outcome === false) return setProgress({ step: "outdated", text: earlier + outdatedText });
+      if (outcome === false) return fail("outdated", earlier + outdatedText);
       done.current = outcome;
-      // The operator may have gone to another view meanwhile.
       if (dialog.current === null) end();
       else dialog.current.close();
     } catch (thrown) {
       const error = thrown as CallError;
       const text = explain?.(error) ?? error.message;
-      if (!error.outcomeUnknown) return setProgress({ step: "failed", text });
+      if (!error.outcomeUnknown) return fail("failed", text);
       hadNoAnswer.current = true;
       const doubt = `The change may or may not have been made: ${text}.`;
-      if (mayDouble?.()) setProgress({ step: "doubtful", text: `${doubt} Close this, and look before you repeat it.` });
-      else setProgress({ step: "failed", text: `${doubt} Sending it again is safe.` });
+      if (mayDouble?.()) fail("doubtful", `${doubt} Close this, and look before you repeat it.`);
+      else fail("failed", `${doubt} Sending it again is safe.`);
     }
   };
   const dismissal = "text" in progress || action.startsWith("Cancel") ? "Close" : "Cancel";
-  const onCancel = (event: Event): void => void (isBusy && event.preventDefault());
+  const close = (): void => dialog.current!.close();
+  const onCancel = (event: Event): void => {
+    if (!isBusy && !hasTyped?.()) return;
+    event.preventDefault();
+    setLeaving(!isBusy);
+  };
+  const keeping = button("Keep editing", () => setLeaving(false));
   return elWith(
     "dialog",
     {
       ref: dialog,
       "aria-labelledby": "dialog-title",
       onCancel,
+      // A browser lets a page prevent only the first of several `cancel` events.
+      onKeyDown: (event: KeyboardEvent) => event.key === "Escape" && onCancel(event),
       onClose: end,
     },
     elWith(
@@ -87,12 +101,13 @@ export function Confirm(props: ConfirmProps): View {
       { onSubmit, onKeyDown: submitOnControlEnter },
       elWith("h2", { id: "dialog-title" }, title),
       content,
+      isLeaving && notice("bad", "Discard what you have typed? ", button("Discard", close), " ", keeping),
       "text" in progress && notice("bad", userText(progress.text, 2000)),
       el(
         "footer",
         isBusy && elWith("span.dim", { role: "status" }, "Waiting for the cluster…"),
         // Without fields this button has the focus, so that a stray Enter changes nothing.
-        button(dismissal, () => dialog.current!.close(), { autofocus: !hasFields, disabled: isBusy }),
+        button(dismissal, close, { autofocus: !hasFields, disabled: isBusy }),
         isOffered && elWith("button.danger", { type: "submit", "aria-disabled": isBusy }, action),
       ),
     ),

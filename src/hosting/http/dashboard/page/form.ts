@@ -4,7 +4,7 @@
  */
 import type { CallError } from "./api-client.ts";
 import { draftOf, keepDraft } from "./drafts.ts";
-import { randomName } from "./format.ts";
+import { itemsIn, listText, randomName } from "./format.ts";
 import { el, elWith, type View } from "./html.ts";
 
 /** `path` is the option's name, with dots for nested ones. The default kind is a number, and a list gives choices. */
@@ -21,6 +21,7 @@ export interface Form {
   read(): Options;
   /** The options that differ from the initial ones, with `null` for an emptied one. */
   edits(): Options;
+  hasTyped(): boolean;
   /** A random name that stays the same while the fields do, also across a reload. */
   request(): string;
   explain(error: CallError): string;
@@ -31,7 +32,7 @@ export interface Form {
 export function formOf(name: readonly string[], fields: readonly Field[], initial: object = {}): Form {
   const draft = JSON.stringify(name);
   const valueAt = (path: string): unknown => path.split(".").reduce((value, part) => Object(value)[part], initial);
-  const untouched = Object.fromEntries(fields.map(([path]) => [path, String(valueAt(path) ?? "")]));
+  const untouched = Object.fromEntries(fields.map(([path]) => [path, textOf(valueAt(path))]));
   let typed = draftOf<Record<string, string>>(draft);
   const controls = fields.map((field) => {
     const [path, label, kind] = field;
@@ -56,6 +57,7 @@ export function formOf(name: readonly string[], fields: readonly Field[], initia
       );
       return Object.fromEntries(changed.map((option) => [option, after[option] ?? null]));
     },
+    hasTyped: () => Object.entries(typed ?? {}).some(([path, text]) => text !== untouched[path]),
     request() {
       const input = JSON.stringify(read());
       const last = draftOf<{ input: string; id: string }>(`${draft} sent`);
@@ -76,6 +78,10 @@ export function formOf(name: readonly string[], fields: readonly Field[], initia
       keepDraft(`${draft} sent`, undefined);
     },
   };
+}
+
+function textOf(value: unknown): string {
+  return Array.isArray(value) ? listText(value) : String(value ?? "");
 }
 
 function controlOf([, label, kind]: Field, text: string, onInput: (event: Event) => void): View {
@@ -103,7 +109,7 @@ function optionsOf(fields: readonly Field[], texts: Readonly<Record<string, stri
 
 function optionOf(kind: Field[2], text: string): unknown {
   if (typeof kind === "object") return kind.find((choice) => String(choice) === text);
-  if (kind === "list") return text.split(",").flatMap((item) => item.trim() || []);
+  if (kind === "list") return itemsIn(text);
   // A mistyped number is sent as text and refused. `NaN` would arrive as `null`, which removes a limit.
   return kind === undefined && /^\s*-?(\d{1,16}|\d{0,16}\.\d+)\s*$/.test(text) ? Number(text) : text;
 }

@@ -1,7 +1,9 @@
 /**
- * Numbers, sizes and times as short text.
+ * Numbers, sizes, times and lists as short text.
  * @module
  */
+
+import { unlessThrown } from "../../../../kernel/util/unless-thrown.ts";
 
 export { duration } from "../../../../kernel/util/duration.ts";
 
@@ -66,6 +68,18 @@ export function formattedJson(text: string): string | undefined {
     if (token === ":") return ": ";
     return token.startsWith('"') ? token : token.replace(/\s/g, "");
   });
+}
+
+/** Items with commas between them. An item that could be misread is written as a JSON string. */
+export function listText(items: readonly string[]): string {
+  return items.map((item) => (/^$|^\s|\s$|[",\p{Cc}\p{Cs}]/u.test(item) ? JSON.stringify(item) : item)).join(", ");
+}
+
+/** The inverse of `listText`. */
+export function itemsIn(text: string): string[] {
+  return [...text.matchAll(/\s*("(?:[^"\\]|\\.)*")\s*(?=,|$)|[^,]+/gs)].flatMap(
+    ([item, quoted]) => (quoted && unlessThrown(() => JSON.parse(quoted) as string)) ?? (item.trim() || []),
+  );
 }
 
 /** `crypto.randomUUID` is missing on a page without TLS. */

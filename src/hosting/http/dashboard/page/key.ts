@@ -5,12 +5,13 @@
 import { h } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { KeyDetail, KeyRow, KeyWrite } from "../api.ts";
-import { call, send, usePoll } from "./api-client.ts";
 import { Confirm, submitOnControlEnter } from "./confirm.ts";
 import { draftOf, keepDraft } from "./drafts.ts";
 import { bytes, duration, formattedJson, hexDump, plural } from "./format.ts";
 import { button, checkbox, el, elWith, notice, userBlock, type View } from "./html.ts";
 import { breadcrumbs } from "./key-links.ts";
+import { usePoll } from "./poll.ts";
+import { send } from "./send.ts";
 
 interface Draft {
   /** The key as it was when the editor opened. */
@@ -36,7 +37,7 @@ export function KeyPanel({ name }: { readonly name: string }): View {
   // A draft may be from a credential with more rights, so it is shown only once this one has read the key.
   const isReadable = useRef(false);
   const [write, setWrite] = useState<KeyWrite | undefined>(undefined);
-  const { data, error } = usePoll("listing", [name, changes], () => call("key", { key: name }));
+  const { data, error } = usePoll("listing", [name, changes], (call) => call("key", { key: name }));
   isReadable.current ||= data !== undefined;
   const onClose = (isChanged: boolean): void => {
     setWrite(undefined);
@@ -75,17 +76,19 @@ function Value({ data, onEdit, onDelete }: ValueProps): View {
     expiresInMs !== undefined && `expires in ${duration(expiresInMs)}`,
   ];
   const expiry = ends.filter(Boolean).join(" · ") || "no TTL";
-  const noRight = mayWrite ? undefined : "This needs the right to write the key";
+  const noRight = mayWrite ? undefined : "Editing and deleting need the right to write the key.";
   // A text area would silently turn each carriage return into a line feed.
-  const noEditor = noRight ?? (isText && !value.includes("\r") ? undefined : "Use viewstamp put for this value");
+  const isEditable = isText && !value.includes("\r");
+  const noEditor = noRight ?? (isEditable ? undefined : "To edit bytes or carriage returns, use viewstamp put.");
   return [
     el("h3", "Value ", el("span.dim", `version ${version} · ${sizeOf(data)} · ${expiry}`)),
     isText ? userBlock((isFormatted && formatted) || value) : elWith("pre.dump", { tabIndex: 0 }, hexDump(value)),
     el(
       "div.toolbar",
-      button("Edit", onEdit, { disabled: noEditor !== undefined, title: noEditor }),
-      button("Delete…", onDelete, { disabled: !mayWrite, title: noRight }),
+      button("Edit", onEdit, { disabled: noEditor !== undefined }),
+      button("Delete…", onDelete, { disabled: !mayWrite }),
       formatted !== undefined && checkbox("Format JSON", isFormatted, setFormatted),
+      noEditor && el("span.dim", noEditor),
     ),
   ];
 }

@@ -4,12 +4,12 @@
  */
 import { h } from "preact";
 import type { FolderRow, KeyRow } from "../api.ts";
-import { call, usePoll } from "./api-client.ts";
 import { duration } from "./format.ts";
 import { badge, checkbox, el, NONE, userName, userText, type View } from "./html.ts";
 import { hasDraft, KeyPanel, sizeOf } from "./key.ts";
 import { breadcrumbs, linkTo, nameIn } from "./key-links.ts";
 import { useRemembered } from "./place.ts";
+import { usePoll } from "./poll.ts";
 import { type Column, listing, table, usePaging, useSearchBox } from "./table.ts";
 
 export function KeysTab({ query }: { readonly query: URLSearchParams }): View {
@@ -23,7 +23,7 @@ function Folder({ folder }: { readonly folder: string }): View {
   const filter = { prefix: folder + text, hasFolders };
   const paging = usePaging<string>("keys", filter);
   const search = { ...filter, after: paging.cursor };
-  const polled = usePoll("listing", search, () => call("keys", search));
+  const polled = usePoll("listing", search, (call) => call("keys", search));
   const link = (row: KeyRow | FolderRow): View =>
     "folder" in row
       ? linkTo("folder", row.folder, el("b", userName(row.folder.slice(folder.length))))

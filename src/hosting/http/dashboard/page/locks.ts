@@ -5,11 +5,12 @@
 import { h } from "preact";
 import { useState } from "preact/hooks";
 import { type LockPage, type LockRequest, type LockRow, type LockSearch, type Overview, PAGE_ROWS } from "../api.ts";
-import { call, usePoll } from "./api-client.ts";
+import type { Call } from "./api-client.ts";
 import { count, duration, plural } from "./format.ts";
 import { badge, button, checkbox, el, elWith, NONE, userBlock, userText, type View } from "./html.ts";
 import { type Origins, originText, useOrigins } from "./origins.ts";
 import { useRemembered } from "./place.ts";
+import { usePoll } from "./poll.ts";
 import { holderText, StealDialog } from "./steal.ts";
 import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
 
@@ -30,7 +31,7 @@ export function LocksTab({ overview, session }: LocksProps): View {
   const filter = { text, match, onlyContended, session };
   const paging = usePaging<string>("locks", filter);
   const search = { ...filter, from: paging.cursor ?? "" };
-  const polled = usePoll("listing", [search, steals], (isWanted) => fillPage(search, isWanted));
+  const polled = usePoll("listing", [search, steals], (call, isWanted) => fillPage(call, search, isWanted));
   const origins = useOrigins(overview, polled.data, ({ rows }) =>
     rows.flatMap(({ holders, waiters }) => [...holders, ...waiters].map((one) => [one.session, one] as const)),
   );
@@ -38,8 +39,7 @@ export function LocksTab({ overview, session }: LocksProps): View {
   const stealButton = (row: LockRow): View => {
     const [holder] = row.holders;
     if (row.permits !== undefined || holder === undefined) return null;
-    const title = isAdmin ? undefined : "Stealing needs the admin right";
-    return button("Steal…", () => setTarget(row), { class: "quiet", disabled: !isAdmin, title });
+    return button("Steal…", () => setTarget(row), { class: "quiet", disabled: !isAdmin });
   };
   const name = (row: LockRow): View =>
     expander(row.name, opened === keyOf(row), () => setOpened(opened === keyOf(row) ? undefined : keyOf(row)));
@@ -79,6 +79,7 @@ export function LocksTab({ overview, session }: LocksProps): View {
       listing(polled, paging, words, (rows) =>
         table(columns, rows, keyOf, (row) => opened === keyOf(row) && detailOf(row, origins)),
       ),
+      !isAdmin && el("p.toolbar.dim", "Stealing a lock needs the admin right."),
       polled.data?.rows.some(({ holders }) => holders.some(({ owner }) => owner === "")) && origins.hint,
     ),
     target && h(StealDialog, { lock: target, origin: origins.of(target.holders[0]!.session), onClose }),
@@ -86,7 +87,7 @@ export function LocksTab({ overview, session }: LocksProps): View {
 }
 
 /** The node examines a bounded number of locks for each call, so a rare match takes several. */
-async function fillPage(search: Omit<LockSearch, "limit">, isWanted: () => boolean): Promise<LockPage> {
+async function fillPage(call: Call, search: Omit<LockSearch, "limit">, isWanted: () => boolean): Promise<LockPage> {
   const rows: LockRow[] = [];
   let next: string | undefined = search.from;
   let hasOrigins = true;

@@ -4,10 +4,10 @@
  */
 import { h } from "preact";
 import type { MachineRow } from "../api.ts";
-import { call, usePoll } from "./api-client.ts";
 import { bytes, count, plural } from "./format.ts";
-import { el, elWith, NONE, notice, panel, userText, type View } from "./html.ts";
+import { el, elWith, NONE, panel, userText, type View } from "./html.ts";
 import { encodedName, nameIn } from "./key-links.ts";
+import { refusalOf, usePoll } from "./poll.ts";
 import { TableRows } from "./rows.ts";
 
 export function MachinesTab({ query }: { readonly query: URLSearchParams }): View {
@@ -16,9 +16,9 @@ export function MachinesTab({ query }: { readonly query: URLSearchParams }): Vie
 }
 
 function Machines(): View {
-  const { data, error } = usePoll("listing", "", () => call("machines", {}));
+  const { data, error } = usePoll("listing", "", (call) => call("machines", {}));
   return [
-    error && error.code !== "Unreachable" && notice("bad", error.message),
+    refusalOf(error),
     data?.rows.map(machinePanel),
     el("p.dim", "To run a call from a shell: ", el("code", "viewstamp call MACHINE.CALL JSON")),
   ];

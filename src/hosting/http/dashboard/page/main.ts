@@ -3,10 +3,11 @@
  * @module
  */
 import { h, render } from "preact";
-import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { JobProblems, Overview } from "../api.ts";
-import { type CallError, call, hasCredential, setCredential, setPaused, usePoll } from "./api-client.ts";
-import { clock, plural } from "./format.ts";
+import { mistakeIn } from "./address.ts";
+import { type CallError, hasCredential, setCredential } from "./api-client.ts";
+import { clock, duration, plural } from "./format.ts";
 import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
 import { JobsTab } from "./jobs/tab.ts";
 import { KeysTab } from "./keys.ts";
@@ -15,10 +16,13 @@ import { MachinesTab } from "./machines.ts";
 import { Outcome } from "./outcome.ts";
 import { addressOf, clusterIdOf, type OverviewProps, OverviewTab, servingPrimary, versionOf } from "./overview.ts";
 import { Place, usePlace } from "./place.ts";
+import { Age, setFrozen, usePoll } from "./poll.ts";
 import { type Reading, sampleOf } from "./samples.ts";
+import { noteClocks } from "./send.ts";
 import { SessionsTab } from "./sessions.ts";
 import { SignIn } from "./sign-in.ts";
 import { keepFocus, keepSelection } from "./steadiness.ts";
+import { resumeStorage, suspendStorage } from "./storage.ts";
 import { setUser } from "./user.ts";
 import { mergedViews } from "./views.ts";
 
@@ -30,7 +34,7 @@ function App(): View {
   const signIn = (credential: string): void => {
     if (credential === "") setUser(undefined);
     setCredential(credential);
-    setPaused(false);
+    setFrozen(false);
     setSignIns(signIns + 1);
   };
   return h(Place.Provider, { value: usePlace() }, h(Dashboard, { key: signIns, signIn }));
@@ -42,28 +46,28 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
     .hash.slice(1)
     .split(/\?(.*)/);
   const hasJobs = data !== undefined && versionOf(data.overview, "viewstampJobs") > 0;
-  const jobs = usePoll("listing", hasJobs, async () => (hasJobs ? call("troubles", {}) : undefined)).data;
-  const [isPaused, pause] = useState(false);
+  const jobs = usePoll("listing", hasJobs, async (call) => (hasJobs ? call("troubles", {}) : undefined)).data;
+  const [isFrozen, freeze] = useState(false);
   const [tone, health] = healthOf(data?.overview, jobs, error);
   useEffect(() => {
     document.title = `${tone === "good" || tone === "plain" ? "" : `${health} · `}viewstamp`;
   }, [tone, health]);
+  const isRefused = error?.code === "Unauthorized";
+  useLayoutEffect(() => (isRefused ? suspendStorage() : undefined), [isRefused]);
 
-  if (error?.code === "Unauthorized")
-    return h(SignIn, { refusal: hasCredential() ? error.message : "", onSubmit: signIn });
+  if (isRefused) return h(SignIn, { refusal: hasCredential() ? error.message : "", onSubmit: signIn });
   if (data === undefined) return el("main", error ? notice("bad", error.message) : el("p.empty", "Loading…"));
 
   const { overview } = data;
-  const { isAdmin, self, subject } = overview;
+  const { isAdmin, subject } = overview;
   const runs = (machine: string): boolean => versionOf(overview, machine) > 0;
   const parameters = new URLSearchParams(query);
-  const session = parameters.get("session") ?? "";
   const tabs = [
     { label: "Overview", isOffered: true, view: h(OverviewTab, { ...data, jobs }) },
     {
       label: "Locks",
       isOffered: runs("locks"),
-      view: h(LocksTab, { overview, session: /^[\d.]{1,40}$/.test(session) ? session : "" }),
+      view: h(LocksTab, { overview, session: parameters.get("session") ?? "" }),
     },
     { label: "Sessions", isOffered: isAdmin, view: h(SessionsTab, { overview, hasLocks: runs("locks") }) },
     { label: "Keys", isOffered: runs("kv"), view: h(KeysTab, { query: parameters }) },
@@ -78,11 +82,11 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
   const links = tabs.map(({ label }) =>
     elWith("a", { href: `#${label.toLowerCase()}`, "aria-current": label === shown.label ? "page" : undefined }, label),
   );
-  const togglePause = (): void => {
-    setPaused(!isPaused);
-    pause(!isPaused);
+  const toggleFreeze = (): void => {
+    setFrozen(!isFrozen);
+    freeze(!isFrozen);
   };
-  const isBehind = shown !== tabs[0] && !overview.isCurrent;
+  const mistake = shown.label.toLowerCase() === tab ? mistakeIn(tab, parameters) : undefined;
   return [
     el(
       "header.top",
@@ -91,28 +95,20 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
       elWith(
         "a.health",
         { href: "#overview", "aria-live": "polite" },
-        isPaused ? badge("plain", `Frozen at ${clock(data.wallMs)}`) : badge(tone, health),
+        isFrozen ? badge("plain", `Frozen at ${clock(data.wallMs)}`) : badge(tone, health),
       ),
       el(
         "div.tools",
         subject !== undefined && el("span.dim.subject", userText(subject)),
-        button(isPaused ? "Unfreeze" : "Freeze", togglePause, { class: "quiet" }),
+        button(isFrozen ? "Unfreeze" : "Freeze", toggleFreeze, { class: "quiet" }),
         hasCredential() && button("Sign out", () => signIn(""), { class: "quiet" }),
       ),
     ),
     el(
       "main",
-      error
-        ? disconnected(data, error)
-        : isBehind &&
-            notice(
-              "warn",
-              "Node ",
-              userText(self),
-              " is not in touch with a serving primary, so this list may be out of date.",
-            ),
-      el(error ? "div.tab.stale" : "div.tab", shown.view),
-      h(Outcome, {}),
+      error ? disconnected(data, error) : shown !== tabs[0] && !overview.isCurrent && outOfTouch(data),
+      el(error ? "div.tab.stale" : "div.tab", mistake ? notice("bad", userText(mistake, 500)) : shown.view),
+      el("div.notes", h(Age, {}), h(Outcome, {})),
     ),
   ];
 }
@@ -121,12 +117,16 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
 function useOverview(): { readonly data: OverviewProps | undefined; readonly error: CallError | undefined } {
   const last = useRef<OverviewProps | undefined>(undefined);
   const lastReading = useRef<Reading | undefined>(undefined);
-  return usePoll("status", "", async (isWanted) => {
+  return usePoll("status", "", async (call, isWanted) => {
     const [before, earlier] = [last.current, lastReading.current];
     // The chart shows a gap for a time without answers.
     lastReading.current = undefined;
     const overview = await call("overview", {});
-    if (isWanted()) setUser(overview.subject ?? "");
+    noteClocks(overview);
+    if (isWanted()) {
+      setUser(overview.subject ?? "");
+      resumeStorage();
+    }
     const primary = servingPrimary(overview);
     lastReading.current = primary && { ...primary, at: performance.now() - primary.ageMs };
     const sample = sampleOf(earlier, lastReading.current, Date.now());
@@ -134,7 +134,8 @@ function useOverview(): { readonly data: OverviewProps | undefined; readonly err
     const samples = [...(before?.samples ?? []).filter((one) => wallMs - one.wallMs < HISTORY_MS), sample];
     const isSameCluster = before !== undefined && clusterIdOf(before.overview) === clusterIdOf(overview);
     const views = mergedViews(isSameCluster ? before.views : [], overview.views, wallMs);
-    last.current = { overview, wallMs, samples, views };
+    const currentAt = overview.isCurrent ? wallMs : before?.currentAt;
+    last.current = { overview, wallMs, currentAt, samples, views };
     return last.current;
   });
 }
@@ -149,6 +150,12 @@ function healthOf(
   if (!overview.serving) return ["bad", "Not serving"];
   const problems = overview.problems.length + overview.warnings.length + (jobs?.unattended.total ?? 0);
   return problems === 0 ? ["good", "Healthy"] : ["warn", `Serving, ${plural(problems, "problem")}`];
+}
+
+function outOfTouch({ overview: { self }, wallMs, currentAt }: OverviewProps): View {
+  const when = currentAt === undefined ? "before this page was opened" : `${duration(wallMs - currentAt)} ago`;
+  const text = ` is not in touch with a serving primary, so this list may be out of date. It was last current ${when}.`;
+  return notice("warn", "Node ", userText(self), text);
 }
 
 /** It names no node, because a proxy may have given the unanswered calls to any of them. */

@@ -19,6 +19,8 @@ export interface OverviewProps {
   readonly overview: Overview;
   /** When the overview arrived. */
   readonly wallMs: number;
+  /** When the last overview arrived whose node was in touch with a serving primary. */
+  readonly currentAt: number | undefined;
   readonly samples: readonly Sample[];
   readonly views: readonly KnownView[];
 }

@@ -5,12 +5,14 @@
  */
 import { type Context, createContext } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { FILTER_NAMES } from "../api.ts";
 import { randomName } from "./format.ts";
 import { store, stored } from "./storage.ts";
 
 /** As many as browsers keep. */
 const MAX_ENTRIES = 50;
 const SCROLL = "scroll position";
+const FILTERS = new RegExp(`&(${FILTER_NAMES.join("|")})=[^&]*`, "g");
 
 interface Shown {
   readonly hash: string;
@@ -43,7 +45,7 @@ export function replaceHash(hash: string): void {
 export function forgetPlaces(): void {
   memories.clear();
   store("places", undefined);
-  if (location.hash.startsWith("#jobs?")) replaceHash(location.hash.replace(/&(group|key)=[^&]*/g, ""));
+  if (location.hash.startsWith("#jobs?")) replaceHash(location.hash.replace(FILTERS, ""));
 }
 
 /** Like `useState`, but Back and a reload restore the value. A new entry of the history begins with the present one. */

@@ -28,3 +28,21 @@ export function inColumns(page: readonly RowText[]): { names: string[]; rows: Ro
   });
   return { names, rows };
 }
+
+/** A column of texts up to this length shows them whole. A date has 24 characters. */
+const SHORT_LENGTH = 26;
+/** The rest of the narrowest table is for the size and the long texts. */
+const MAX_FITTED_REM = 48;
+const CHARACTER_REM = 0.47;
+const PADDING_REM = 1.75;
+
+/** The CSS width of each column of short texts, while there is space. `lengths` are those of their longest texts. */
+export function fittedWidths(lengths: readonly number[]): (string | undefined)[] {
+  let fittedRem = 0;
+  return lengths.map((length) => {
+    const rem = PADDING_REM + CHARACTER_REM * length;
+    if (length > SHORT_LENGTH || fittedRem + rem > MAX_FITTED_REM) return undefined;
+    fittedRem += rem;
+    return `${rem}rem`;
+  });
+}

@@ -4,11 +4,11 @@
  */
 import { useState } from "preact/hooks";
 import type { RowText } from "../../../../kernel/client/admin/tables.ts";
-import { call, usePoll } from "./api-client.ts";
 import { bytes, formattedJson } from "./format.ts";
 import { badge, el, elWith, userBlock, userText, type View } from "./html.ts";
 import { optionalText } from "./jobs/common.ts";
-import { inColumns, type RowCells } from "./row-cells.ts";
+import { usePoll } from "./poll.ts";
+import { fittedWidths, inColumns, type RowCells } from "./row-cells.ts";
 import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
 
 export function TableRows(names: { readonly machine: string; readonly table: string }): View {
@@ -16,7 +16,7 @@ export function TableRows(names: { readonly machine: string; readonly table: str
   const [opened, open] = useState<string | undefined>(undefined);
   const paging = usePaging<string>("rows", from);
   const search = { ...names, from, after: paging.cursor };
-  const polled = usePoll("listing", search, () => call("rows", search));
+  const polled = usePoll("listing", search, (call) => call("rows", search));
   const keyCell = ({ key }: RowText): View =>
     expander(key, key === opened, () => open(key === opened ? undefined : key));
   const detailOf = ({ key, row }: RowText): View => key === opened && row && userBlock(formattedJson(row) ?? row);
@@ -24,11 +24,18 @@ export function TableRows(names: { readonly machine: string; readonly table: str
   const show = (page: readonly RowText[]): View => {
     const { names: fields, rows } = inColumns(page);
     const hasRest = rows.some(({ row, rest }) => row === undefined || rest !== undefined);
+    const longest = (label: string, textOf: (row: RowCells) => string | undefined): number =>
+      Math.max(label.length, ...rows.map((row) => textOf(row)?.length ?? 0));
+    const [keyWidth = "30%", ...widths] = fittedWidths([
+      longest("Key", ({ key }) => `▸ ${key} `),
+      ...fields.map((label) => longest(label, ({ cells }) => cells.get(label))),
+    ]);
     const columns: Column<RowCells>[] = [
-      { label: "Key", style: ".mono.name", width: "30%", cell: keyCell },
-      ...fields.map((label) => ({
+      { label: "Key", style: ".mono.name", width: keyWidth, cell: keyCell },
+      ...fields.map((label, at) => ({
         label,
         style: ".mono",
+        width: widths[at],
         cell: (row: RowCells) => optionalText(row.cells.get(label)),
       })),
       ...(hasRest ? [{ label: fields.length === 0 ? "Row" : "Rest of the row", style: ".mono", cell: restCell }] : []),

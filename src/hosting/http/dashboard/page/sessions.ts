@@ -3,17 +3,17 @@
  * @module
  */
 import type { Overview, SessionRow } from "../api.ts";
-import { call, usePoll } from "./api-client.ts";
 import { bytes, count, duration } from "./format.ts";
 import { el, elWith, NONE, userText, type View } from "./html.ts";
 import { optionalText } from "./jobs/common.ts";
 import { useOrigins } from "./origins.ts";
+import { usePoll } from "./poll.ts";
 import { type Column, listing, table, usePaging } from "./table.ts";
 
 export function SessionsTab({ overview, hasLocks }: { readonly overview: Overview; readonly hasLocks: boolean }): View {
   const paging = usePaging<number>("sessions");
   const from = paging.cursor ?? 0;
-  const polled = usePoll("listing", from, () => call("sessions", { from }));
+  const polled = usePoll("listing", from, (call) => call("sessions", { from }));
   const origins = useOrigins(overview, polled.data, ({ rows }) => rows.map((row) => [row.id, row]));
   const isCounted = polled.data?.isCounted ?? true;
   const counted = (value: number): string => (isCounted ? count(value) : value === 0 ? "?" : `≥ ${count(value)}`);

@@ -3,11 +3,12 @@
  * @module
  */
 import { useEffect, useRef, useState } from "preact/hooks";
-import { el, elWith, notice, type View } from "./html.ts";
+import { button, el, elWith, notice, type View } from "./html.ts";
 
 export interface SignInProps {
   /** Why the node refused the last credential; empty if none was given. */
   readonly refusal: string;
+  /** The empty string signs out. */
   readonly onSubmit: (credential: string) => void;
 }
 
@@ -36,6 +37,7 @@ export function SignIn({ refusal, onSubmit }: SignInProps): View {
     (mistake || refusal) && notice("bad", mistake || refusal),
     isPlain && notice("warn", "This page is not served over HTTPS, so the credential travels in clear text."),
     elWith("button.primary", { type: "submit" }, "Sign in"),
+    refusal && [" ", button("Sign out", () => onSubmit(""))],
     el(
       "p.dim",
       "Issue one with ",

@@ -3,12 +3,12 @@
  * @module
  */
 import { h } from "preact";
-import type { LockRequest, LockRow } from "../api.ts";
-import { send } from "./api-client.ts";
+import type { LockRequest, LockRow, Stolen } from "../api.ts";
 import { Confirm } from "./confirm.ts";
 import { duration, plural } from "./format.ts";
 import { el, userBlock, userText, type View } from "./html.ts";
 import { type Origin, originText } from "./origins.ts";
+import { send } from "./send.ts";
 
 export interface StealProps {
   readonly lock: LockRow;
@@ -17,7 +17,7 @@ export interface StealProps {
   readonly onClose: () => void;
 }
 
-export function holderText({ owner, session }: LockRequest): View {
+export function holderText({ owner, session }: Pick<LockRequest, "owner" | "session">): View {
   return owner === "" ? `session ${session}` : userText(owner);
 }
 
@@ -36,6 +36,7 @@ export function StealDialog({ lock, origin, onClose }: StealProps): View {
         holder.owner === "" && (origin.address ?? origin.subject) && [" (", originText(origin), ")"],
         holdingOf(lock, holder),
         waiterCount > 0 ? "The first waiter gets it next." : "Nobody is waiting, so it becomes free.",
+        holder.mode === "shared" && " A holder that joins from now on keeps it.",
       ),
       el(
         "p.dim",
@@ -46,8 +47,7 @@ export function StealDialog({ lock, origin, onClose }: StealProps): View {
       ),
     ],
     action: "Steal lock",
-    change: async () =>
-      (await send("steal", steal)).isStolen && ["Stole and released ", el("b.mono", userText(name)), "."],
+    change: async () => outcomeOf(name, await send("steal", steal)),
     // No token tells a second try whether the client has taken the lock again.
     mayDouble: () => holder.isCached,
     outdatedText: endsDelay
@@ -55,6 +55,15 @@ export function StealDialog({ lock, origin, onClose }: StealProps): View {
       : "This client no longer holds the lock with that token, so nothing was stolen.",
     onClose,
   });
+}
+
+function outcomeOf(name: string, { isStolen, spared }: Stolen): View {
+  if (!isStolen) return false;
+  const lock = el("b.mono", userText(name));
+  if (!spared?.total) return ["Stole and released ", lock, "."];
+  const names = spared.rows.map((holder, at) => [at > 0 && ", ", el("b", holderText(holder))]);
+  const more = spared.total > names.length && ` and ${plural(spared.total - names.length, "other holder")}`;
+  return ["Stole ", lock, " from the holders that were shown. It is still held by ", names, more, "."];
 }
 
 function holdingOf({ holderCount }: LockRow, { ageMs, token, isCached, availableInMs }: LockRequest): string {

@@ -5,17 +5,17 @@
 import { Fragment, h } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Page } from "../api.ts";
-import type { Polled } from "./api-client.ts";
 import { plural } from "./format.ts";
-import { button, el, elWith, notice, userName, type View } from "./html.ts";
+import { button, el, elWith, userName, type View } from "./html.ts";
 import { useRemembered } from "./place.ts";
+import { type Polled, refusalOf } from "./poll.ts";
 
 export interface Column<Row> {
   readonly label: string;
   /** Classes of its cells, such as `.number`. */
   readonly style?: string;
   /** A CSS width. Columns without one share the rest, so live updates never move a column. */
-  readonly width?: string;
+  readonly width?: string | undefined;
   readonly cell: (row: Row) => View;
 }
 
@@ -90,7 +90,7 @@ export function listing<Row, Cursor>(
   return elWith(
     "div.listing",
     { "aria-busy": isLoading },
-    error && error.code !== "Unreachable" && notice("bad", error.message),
+    refusalOf(error),
     rows.length > 0 ? show(rows) : !error && el("p.empty", isLoading ? "Loading…" : empty),
     el(
       "footer",

@@ -5,11 +5,11 @@
 import { h } from "preact";
 import { useState } from "preact/hooks";
 import type { Acted, JobAction } from "../../api.ts";
-import { send } from "../api-client.ts";
 import { Confirm, type ConfirmProps } from "../confirm.ts";
 import type { Form } from "../form.ts";
 import { plural } from "../format.ts";
 import { button, type View } from "../html.ts";
+import { send } from "../send.ts";
 
 export interface Change {
   /** The label of the button that confirms it. */
@@ -44,6 +44,7 @@ export function useChanges(): Changes {
       title: `${open.action}?`,
       content: [open.content, open.form?.view],
       explain: open.form?.explain,
+      hasTyped: open.form?.hasTyped,
       change: async () => {
         const acted = await send("act", await open.input());
         const { isChanged, changed = 0, remaining = 0, repeated = 0 } = acted;

@@ -4,8 +4,8 @@
  */
 import { Fragment, h } from "preact";
 import { jobsWithoutWorker } from "../../../../../services/jobs/client/describing.ts";
-import type { JobFilter, JobRef, JobState, QueueInfo, RunOptions } from "../../../../../services/jobs/machine/calls.ts";
-import type { JobRow } from "../../api.ts";
+import type { JobRef, JobState, QueueInfo, RunOptions } from "../../../../../services/jobs/machine/calls.ts";
+import type { Filter, FilterName, JobRow } from "../../api.ts";
 import { duration, plural } from "../format.ts";
 import { badge, el, elWith, NONE, notice, type Tone, userName, userText, type View } from "../html.ts";
 import { encodedName } from "../key-links.ts";
@@ -33,10 +33,7 @@ export function reasonOf({ queue, heldBy, host, reason }: JobRow): View {
   return parts.length > 0 && userText(parts.join("; "));
 }
 
-export function queueHash(
-  queue: string,
-  selection: JobFilter & { readonly state?: JobState | undefined } = {},
-): string {
+export function queueHash(queue: string, selection: Filter & { readonly state?: JobState | undefined } = {}): string {
   const parts = Object.entries({ queue, ...selection }).map(([name, text]) => text && `${name}=${encodedName(text)}`);
   return `#jobs?${parts.filter(Boolean).join("&")}`;
 }
@@ -72,13 +69,13 @@ export function jobCell(job: JobRef): View {
   return jobLink(job, userName(job.id, 512));
 }
 
-/** A link to the queue's jobs of one group or key. */
-export function filterLink(queue: string, field: keyof JobFilter, name: string | undefined): View {
+/** A link to the queue's jobs of one group, key, tag or awaited message. */
+export function filterLink(queue: string, field: FilterName, name: string | undefined): View {
   return name !== undefined && elWith("a", { href: queueHash(queue, { [field]: name }) }, userName(name, 512));
 }
 
-export function tagList({ tags }: Pick<RunOptions, "tags">): View {
-  return tags?.map((tag) => el("div", userText(tag, 128)));
+export function tagList({ queue, tags }: Pick<RunOptions, "tags"> & { readonly queue: string }): View {
+  return tags?.map((tag) => elWith("a", { href: queueHash(queue, { tag }) }, userText(tag, 128)));
 }
 
 /** A link to a job that may be of another queue. */

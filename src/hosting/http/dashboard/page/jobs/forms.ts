@@ -68,8 +68,8 @@ const SCHEDULE_OPTIONS: readonly Field[] = [
   DATA,
 ];
 
-/** The text fields that are no options of the machine. */
-type Texts = Partial<Record<"queue" | "name" | "json", string>>;
+/** The text fields that are read by name. */
+type Texts = Partial<Record<"queue" | "name" | "json" | "group", string>>;
 
 function queueField(queue: string | undefined): Field[] {
   return queue === undefined ? [["queue", "Queue", "text"]] : [];
@@ -186,13 +186,20 @@ export function sendMessage({ queue, id }: JobRef, name: string): Change {
   };
 }
 
-export function pauseGroup(queue: string): Change {
-  const form = formOf(["pause", queue], [["group", "Group", "text"]]);
+/** `listed` is the group whose jobs the page shows. */
+export function pauseGroup(queue: string, listed: string | undefined): Change {
+  const form = formOf(["pause", queue], [["group", "Group", "text"]], { group: listed });
   return {
     action: "Pause group",
     content: el("p", "The group starts no more jobs. Running jobs finish, and new ones wait."),
     form,
-    input: () => ({ action: "pause", queue, group: "", ...form.read() }),
+    async input() {
+      const { group = "" }: Texts = form.read();
+      // A pasted space would pause another group, and leave the meant one running.
+      if (group !== group.trim() && (await call("jobs", { queue, group, search: "" })).rows.length === 0)
+        throw new Error('"Group" begins or ends with a space, and no job of such a group was found. Remove the space.');
+      return { action: "pause", queue, group };
+    },
     done: () => ["Paused the group ", named(form.read()["group"] as string), "."],
     outdatedText: "This group is paused already.",
   };

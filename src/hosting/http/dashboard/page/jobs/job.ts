@@ -8,9 +8,9 @@ import type { FailedAttempt, JobRef } from "../../../../../services/jobs/machine
 import { MAX_DATE } from "../../../../../services/jobs/machine/limits.ts";
 import type { Parts } from "../../../../../services/jobs/machine/part-calls.ts";
 import type { JobDetail, JobRow } from "../../api.ts";
-import { call, usePoll } from "../api-client.ts";
 import { clock, duration, formattedJson } from "../format.ts";
 import { el, elWith, NONE, notice, panel, userBlock, userText, type View } from "../html.ts";
+import { refusalOf, usePoll } from "../poll.ts";
 import { table } from "../table.ts";
 import { type Change, useChanges } from "./changes.ts";
 import {
@@ -26,16 +26,16 @@ import {
   stateBadge,
   tagList,
 } from "./common.ts";
-import { Download } from "./download.ts";
+import { LargeValue } from "./large-value.ts";
 import { StreamPanel } from "./stream.ts";
 import { Timeline } from "./timeline.ts";
 
 export function JobPage({ queue, id }: JobRef): View {
   const changes = useChanges();
-  const { data: job, error } = usePoll("listing", changes.count, () => call("job", { queue, id }));
+  const { data: job, error } = usePoll("listing", changes.count, (call) => call("job", { queue, id }));
   const absent = job === null ? "There is no such job, or it is no longer retained." : "Loading…";
   return [
-    error && error.code !== "Unreachable" && notice("bad", error.message),
+    refusalOf(error),
     job?.isDropped && notice("warn", "The cluster has dropped this job's data and result to make room."),
     elWith(
       "section.panel",
@@ -82,13 +82,15 @@ function factsOf(job: JobDetail): View {
     Key: filterLink(job.queue, "key", job.key),
     Group: filterLink(job.queue, "group", job.group),
     Tags: tagList(job),
+    Awaits: filterLink(job.queue, "awaits", job.awaits),
     Priority: job.priority,
     "Time limit": job.timeLimitMs && duration(job.timeLimitMs),
     Debounce: text(job.debounceId),
   });
 }
 
-function valuesOf({ queue, data, dataParts, progress, result, resultParts, error, failures }: JobDetail): View {
+function valuesOf(job: JobDetail): View {
+  const { queue, id, data, dataParts, progress, result, resultParts, error, failures } = job;
   const ownError = error === failures?.at(-1)?.error ? undefined : error;
   const blocks = Object.entries({
     Data: dataParts ?? data,
@@ -99,7 +101,7 @@ function valuesOf({ queue, data, dataParts, progress, result, resultParts, error
   const blockOf = (title: string, value: string | Parts): View =>
     typeof value === "string"
       ? userBlock(formattedJson(value) ?? value)
-      : h(Download, { queue, parts: value, name: title.toLowerCase() });
+      : h(LargeValue, { queue, id, parts: value, name: title.toLowerCase() });
   return el(
     "div.body.blocks",
     blocks.map(([key, value]) => value !== undefined && h(Fragment, { key }, el("h3", key), blockOf(key, value))),

@@ -1,25 +1,40 @@
 /**
- * The jobs of one queue: their counts, their search, and the changes to all of a state, a group or a key.
+ * The jobs of one queue: their counts, their search, and the changes to all of a state that match its filters.
  * @module
  */
 import { h } from "preact";
-import type { JobFilter, JobState, QueueInfo } from "../../../../../services/jobs/machine/calls.ts";
+import type { JobState, QueueInfo } from "../../../../../services/jobs/machine/calls.ts";
 import { BULK_STATES } from "../../../../../services/jobs/machine/controls.ts";
-import type { JobCursor, JobRow, JobSelection, QueueDetail } from "../../api.ts";
-import { call, usePoll } from "../api-client.ts";
+import {
+  FILTER_NAMES,
+  type Filter,
+  type FilterName,
+  type JobCursor,
+  type JobRow,
+  type JobSelection,
+  type QueueDetail,
+} from "../../api.ts";
 import { count, plural } from "../format.ts";
 import { badge, checkbox, el, elWith, NONE, userText, type View } from "../html.ts";
 import { replaceHash, useRemembered } from "../place.ts";
+import { usePoll } from "../poll.ts";
 import { type Column, listing, table, usePaging, useSearchBox, useTextBox } from "../table.ts";
 import type { Change, Changes } from "./changes.ts";
 import { filterLink, jobCell, named, optionalText, queueHash, reasonOf, STATES, stateBadge } from "./common.ts";
 import { attemptOf, timeOf } from "./job.ts";
 
+const FILTERS: Readonly<Record<FilterName, { readonly label: string; readonly words: string }>> = {
+  group: { label: "Of group", words: "with the group" },
+  key: { label: "Of key", words: "with the key" },
+  tag: { label: "With tag", words: "with the tag" },
+  awaits: { label: "Awaiting message", words: "awaiting a message that begins with" },
+};
+
 export interface Selection {
   readonly queue: string;
   readonly state: JobState | undefined;
-  /** The group and the key in the page's address. */
-  readonly filter: JobFilter;
+  /** As in the page's address. */
+  readonly filter: Filter;
 }
 
 interface ListProps extends Selection {
@@ -27,30 +42,28 @@ interface ListProps extends Selection {
   readonly changes: Changes;
 }
 
-export function Jobs({ queue, state, filter: linked, detail, changes }: ListProps): View {
+export function Jobs({ queue, state, filter, detail, changes }: ListProps): View {
   const [search, searchBox, typedId] = useSearchBox("Part of an id");
   // The address says which jobs are shown, so that a link never covers more than its sender saw.
   const setFilter = (): void => replaceHash(queueHash(queue, { ...typed, state }));
-  const [group, groupBox, typedGroup] = useTextBox("Of group", linked.group ?? "", setFilter);
-  const [key, keyBox, typedKey] = useTextBox("Of key", linked.key ?? "", setFilter);
-  const typed = { group: typedGroup, key: typedKey };
+  const boxes = FILTER_NAMES.map((name) => useTextBox(FILTERS[name].label, filter[name] ?? "", setFilter));
+  const typed: Filter = Object.fromEntries(FILTER_NAMES.map((name, at) => [name, boxes[at]![2]]));
   const [newestFirst, setNewestFirst] = useRemembered("newest first", true);
-  const filter = { group: group || undefined, key: key || undefined };
   const question = { queue, state, search, newestFirst, ...filter };
   const paging = usePaging<JobCursor>("jobs", question);
   const wanted = { ...question, after: paging.cursor };
-  const polled = usePoll("listing", [wanted, changes.count], () => call("jobs", wanted));
+  const polled = usePoll("listing", [wanted, changes.count], (call) => call("jobs", wanted));
   // During a search by id, "all" would seem to mean the matches.
   const mayChangeAll =
     detail?.mayWrite && search === "" && state !== undefined && state !== "done" && !!polled.data?.rows.length;
   // "All" must mean the jobs that both the boxes and the list show.
-  const disabled = typedId !== search || typedGroup !== group || typedKey !== key || polled.isLoading;
+  const disabled = typedId !== search || boxes.some(([text, , typedText]) => typedText !== text) || polled.isLoading;
   const verb = BULK_STATES.retryAll.some((one) => one === state) ? "Retry" : "Cancel";
   const { next, dueSlots = 0 } = polled.data ?? {};
   const nothing = dueSlots > 0 ? "There is no job yet." : ["No job", filterText(filter), " matches."];
   const empty = next === undefined ? nothing : "No match so far. Next continues the search.";
   // The counts are those of the whole queue.
-  const counts = group === "" && key === "" ? detail?.info?.counts : undefined;
+  const counts = boxes.every(([text]) => text === "") ? detail?.info?.counts : undefined;
   return elWith(
     "section.panel",
     { "aria-label": "Jobs" },
@@ -58,8 +71,7 @@ export function Jobs({ queue, state, filter: linked, detail, changes }: ListProp
     el(
       "div.toolbar",
       searchBox,
-      groupBox,
-      keyBox,
+      boxes.map(([, box]) => box),
       checkbox("Newest first", newestFirst, setNewestFirst),
       mayChangeAll &&
         changes.offer(`${verb} all…`, () => changeAll(verb, { queue, state, ...filter }, counts?.[state]), {
@@ -100,7 +112,7 @@ function columnsOf(rows: readonly JobRow[]): Column<JobRow>[] {
   };
   return [
     { label: "Id", style: ".mono", width: "15%", cell: jobCell },
-    { label: "State", width: "8.5rem", cell: stateBadge },
+    { label: "State", width: "9.5rem", cell: stateBadge },
     { label: "Data", style: ".mono", cell: ({ data }) => optionalText(data) },
     ...option("key", "Key", "10%"),
     ...option("group", "Group", "10%"),
@@ -117,26 +129,33 @@ function noteOf(job: JobRow): View {
   return [reason && el("div.wrap", reason), detail ? userText(detail) : !reason && NONE];
 }
 
-function filterText({ group, key }: JobFilter): View {
-  return [group && [" with the group ", named(group)], key && [group ? " and" : " with", " the key ", named(key)]];
+function filterText(filter: Filter): View {
+  const given = FILTER_NAMES.filter((name) => filter[name] !== undefined);
+  return given.map((name, at) => [at > 0 && " and", ` ${FILTERS[name].words} `, named(filter[name]!)]);
 }
+
+const ACTIONS = { Retry: ["retryAll", "retryEach"], Cancel: ["cancelAll", "cancelEach"] } as const;
 
 /** `total` is known only without a filter. */
 function changeAll(verb: "Retry" | "Cancel", selection: JobSelection, total: number | undefined): Change {
   const { queue, state } = selection;
   const jobs = total === undefined ? h(Count, { selection }) : plural(total, `${state} job`);
+  const [all, each] = ACTIONS[verb];
   return {
     action: `${verb} all ${state} jobs`,
     content: el("p", named(queue), " has ", jobs, filterText(selection), " now."),
-    input: () => ({ action: verb === "Retry" ? "retryAll" : "cancelAll", ...selection }),
+    input: () => ({ action: (selection.tag ?? selection.awaits) === undefined ? all : each, ...selection }),
     mayDouble: () => true,
-    done: ({ changed = 0 }) => `${verb === "Retry" ? "Retried" : "Cancelled"} ${plural(changed, "job")}.`,
+    done: ({ changed = 0, hasMore }) => [
+      `${verb === "Retry" ? "Retried" : "Cancelled"} ${plural(changed, "job")}.`,
+      hasMore && " More jobs match than one change takes, so repeat it.",
+    ],
     outdatedText: "Nothing was done: the jobs have changed, or their data was dropped.",
   };
 }
 
 function Count({ selection }: { readonly selection: JobSelection }): View {
-  const { data } = usePoll("listing", selection, () => call("count", selection));
+  const { data } = usePoll("listing", selection, (call) => call("count", selection));
   const noun = `${selection.state} job`;
   return data === undefined ? `… ${noun}s` : `${data.isComplete ? "" : "at least "}${plural(data.jobs, noun)}`;
 }

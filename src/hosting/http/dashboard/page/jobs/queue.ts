@@ -6,9 +6,9 @@
 import { h } from "preact";
 import type { QueueInfo, WorkerInfo } from "../../../../../services/jobs/machine/calls.ts";
 import { type LimitKind, QUEUE_LIMITS } from "../../../../../services/jobs/machine/controls.ts";
-import { call, usePoll } from "../api-client.ts";
 import { bytes, count, duration, plural } from "../format.ts";
 import { badge, el, elWith, NONE, notice, panel, userName, userText, type View } from "../html.ts";
+import { usePoll } from "../poll.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { type Change, type Changes, useChanges } from "./changes.ts";
 import { age, breadcrumbs, facts, filterLink, named, noWorkerNotice, queueLink } from "./common.ts";
@@ -18,7 +18,7 @@ import { Jobs, type Selection } from "./list.ts";
 export function QueuePage(selection: Selection): View {
   const { queue } = selection;
   const changes = useChanges();
-  const { data: detail } = usePoll("listing", changes.count, () => call("queue", { queue }));
+  const { data: detail } = usePoll("listing", changes.count, (call) => call("queue", { queue }));
   const { info, mayWrite = false } = detail ?? {};
   return [
     info
@@ -39,7 +39,7 @@ export function QueuePage(selection: Selection): View {
         info?.isPaused && badge("warn", "paused"),
         mayWrite && [
           changes.offer(info?.isPaused ? "Resume queue…" : "Pause queue…", () => togglePause(queue, info)),
-          changes.offer("Pause group…", () => pauseGroup(queue)),
+          changes.offer("Pause group…", () => pauseGroup(queue, selection.filter.group)),
           changes.offer("Edit limits…", () => editLimits(queue, info?.limits ?? {})),
           changes.offer("Add job…", () => addJob(queue)),
           changes.offer("Add many…", () => addJobs(queue)),
@@ -91,7 +91,7 @@ function limitsOf({ limits = {} }: QueueInfo): View {
 function Workers({ queue }: { readonly queue: string }): View {
   const paging = usePaging<string>("workers");
   const wanted = { queue, after: paging.cursor };
-  const polled = usePoll("listing", wanted, () => call("workers", wanted));
+  const polled = usePoll("listing", wanted, (call) => call("workers", wanted));
   const columns: Column<WorkerInfo>[] = [
     { label: "Host", style: ".mono", cell: ({ host }) => (host ? userName(host) : NONE) },
     { label: "Session", style: ".mono", width: "12rem", cell: ({ session }) => session },
@@ -109,7 +109,7 @@ function PausedGroups(props: { readonly queue: string; readonly changes: Changes
   const { queue, changes, mayWrite } = props;
   const paging = usePaging<string>("paused groups");
   const wanted = { queue, after: paging.cursor };
-  const polled = usePoll("listing", [wanted, changes.count], () => call("paused", wanted));
+  const polled = usePoll("listing", [wanted, changes.count], (call) => call("paused", wanted));
   const columns: Column<{ readonly name: string }>[] = [
     { label: "Group", style: ".mono", cell: ({ name }) => filterLink(queue, "group", name) },
     {

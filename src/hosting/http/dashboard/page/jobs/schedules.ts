@@ -3,9 +3,9 @@
  * @module
  */
 import type { ScheduleDetail, ScheduleRow } from "../../api.ts";
-import { call, usePoll } from "../api-client.ts";
 import { clock, duration, formattedJson } from "../format.ts";
 import { badge, el, elWith, NONE, notice, panel, userBlock, userName, userText, type View } from "../html.ts";
+import { refusalOf, usePoll } from "../poll.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { type Change, useChanges } from "./changes.ts";
 import { addedText, breadcrumbs, facts, named, queueCell, queueLink, scheduleHash, tagList } from "./common.ts";
@@ -15,7 +15,7 @@ export function Schedules({ readable }: { readonly readable: string }): View {
   const paging = usePaging<string>("schedules");
   const changes = useChanges();
   const wanted = { after: paging.cursor };
-  const polled = usePoll("listing", [wanted, changes.count], () => call("schedules", wanted));
+  const polled = usePoll("listing", [wanted, changes.count], (call) => call("schedules", wanted));
   const columns: Column<ScheduleRow>[] = [
     {
       label: "Schedule",
@@ -44,11 +44,11 @@ export function Schedules({ readable }: { readonly readable: string }): View {
 
 export function SchedulePage({ name }: { readonly name: string }): View {
   const changes = useChanges();
-  const { data: schedule, error } = usePoll("listing", changes.count, () => call("schedule", { name }));
+  const { data: schedule, error } = usePoll("listing", changes.count, (call) => call("schedule", { name }));
   const absent = schedule === null ? "There is no such schedule, or you may not read its queue." : "Loading…";
   const data = schedule?.data;
   return [
-    error && error.code !== "Unreachable" && notice("bad", error.message),
+    refusalOf(error),
     schedule?.hasWorker === false &&
       notice(
         "warn",

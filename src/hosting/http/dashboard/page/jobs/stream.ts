@@ -5,9 +5,9 @@
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { JobRef } from "../../../../../services/jobs/machine/calls.ts";
 import type { StreamText, StreamTexts } from "../../api.ts";
-import { call, usePoll } from "../api-client.ts";
 import { count } from "../format.ts";
-import { el, elWith, notice, panel, userBlock, userText, type View } from "../html.ts";
+import { el, elWith, panel, userBlock, userText, type View } from "../html.ts";
+import { refusalOf, usePoll } from "../poll.ts";
 
 /** Older texts give way beyond either of these. */
 const MAX_CHARACTERS = 200_000;
@@ -15,17 +15,23 @@ const MAX_TEXTS = 5000;
 
 export function StreamPanel({ queue, id }: JobRef): View {
   const known = useRef<Omit<StreamTexts, "keep">>({ texts: [], position: undefined, hasMore: false });
-  const { data: texts = [], error } = usePoll("listing", 0, async (isWanted) => {
-    do {
-      const { keep, texts, ...rest } = await call("stream", { queue, id, after: known.current.position });
-      known.current = { ...rest, texts: newestOf([...known.current.texts.filter(({ end }) => end <= keep), ...texts]) };
-    } while (known.current.hasMore && isWanted());
-    return known.current.texts;
-  });
   const box = useRef<HTMLElement>(null);
   const isAtEnd = useRef(true);
+  const isBeingRead = (): boolean => !isAtEnd.current || hasSelection(box.current);
+  const { data, error } = usePoll("listing", 0, async (call, isWanted) => {
+    do {
+      const { keep, texts, ...rest } = await call("stream", { queue, id, after: known.current.position });
+      const all = [...known.current.texts.filter(({ end }) => end <= keep), ...texts];
+      const newest = newestOf(all);
+      // Dropping the oldest texts would move the others, so the new ones wait.
+      if (newest.length < all.length && isBeingRead()) return { texts: known.current.texts, isPaused: true };
+      known.current = { ...rest, texts: newest };
+    } while (known.current.hasMore && isWanted());
+    return { texts: known.current.texts, isPaused: false };
+  });
+  const { texts = [], isPaused } = data ?? {};
   useLayoutEffect(() => {
-    if (isAtEnd.current) box.current?.scrollTo(0, box.current.scrollHeight);
+    if (!isBeingRead()) box.current?.scrollTo(0, box.current.scrollHeight);
   });
   const onScroll = (): void => {
     const { scrollTop, clientHeight, scrollHeight } = box.current!;
@@ -36,13 +42,19 @@ export function StreamPanel({ queue, id }: JobRef): View {
   return panel(
     "Stream",
     `${from > 0 ? `the last ${count(total - from)} of ` : ""}${count(total)} ${total === 1 ? "value" : "values"}`,
-    error && error.code !== "Unreachable" && notice("bad", error.message),
+    refusalOf(error),
     elWith(
       "div.body.blocks.stream",
       { ref: box, onScroll, tabIndex: 0 },
       runsOf(texts).map(({ step, text }) => [el("h3", userText(step)), userBlock(text)]),
     ),
+    isPaused && el("p.toolbar.dim", "More follows once you clear the selection and scroll to the end."),
   );
+}
+
+function hasSelection(box: HTMLElement | null): boolean {
+  const selection = getSelection()!;
+  return box !== null && !selection.isCollapsed && selection.containsNode(box, true);
 }
 
 function newestOf(texts: readonly StreamText[]): StreamText[] {

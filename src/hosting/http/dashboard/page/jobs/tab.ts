@@ -5,10 +5,11 @@
 import { h } from "preact";
 import { jobsWithoutWorker } from "../../../../../services/jobs/client/describing.ts";
 import type { JobState, QueueInfo } from "../../../../../services/jobs/machine/calls.ts";
-import { call, usePoll } from "../api-client.ts";
+import { FILTER_NAMES } from "../../api.ts";
 import { count, duration, plural } from "../format.ts";
 import { badge, el, elWith, panel, type View } from "../html.ts";
 import { nameIn } from "../key-links.ts";
+import { usePoll } from "../poll.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { useChanges } from "./changes.ts";
 import { age, queueHash, queueLink, STATES } from "./common.ts";
@@ -26,7 +27,7 @@ export function JobsTab({ isAdmin, query }: { readonly isAdmin: boolean; readonl
   const readable = isAdmin ? "" : " that you may read";
   if (queue === undefined) return [h(Queues, { readable }), h(Schedules, { readable })];
   if (id !== undefined) return h(JobPage, { key: JSON.stringify([queue, id]), queue, id });
-  const filter = { group: nameIn(query, "group"), key: nameIn(query, "key") };
+  const filter = Object.fromEntries(FILTER_NAMES.map((name) => [name, nameIn(query, name)]));
   const state = STATES.find((one) => one === query.get("state"));
   return h(QueuePage, { key: queue, queue, state, filter });
 }
@@ -35,7 +36,7 @@ function Queues({ readable }: { readonly readable: string }): View {
   const paging = usePaging<string>("queues");
   const changes = useChanges();
   const wanted = { after: paging.cursor };
-  const polled = usePoll("listing", [wanted, changes.count], () => call("queues", wanted));
+  const polled = usePoll("listing", [wanted, changes.count], (call) => call("queues", wanted));
   const columns: Column<QueueInfo>[] = [
     { label: "Queue", style: ".mono.wrap", cell: (queue) => [queueLink(queue.name), " ", conditionOf(queue)] },
     { label: "Workers", style: ".number", width: "5rem", cell: ({ workers }) => count(workers) },

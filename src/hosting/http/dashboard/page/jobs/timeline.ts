@@ -4,18 +4,18 @@
  */
 
 import { h } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import type { TimelineRow } from "../../../../../services/jobs/client/describing.ts";
-import type { StepRef } from "../../../../../services/jobs/machine/control-calls.ts";
+import { SHOWN_RESULT_BYTES } from "../../../../../services/jobs/machine/limits.ts";
 import type { JobDetail } from "../../api.ts";
-import { call } from "../api-client.ts";
 import { clock, count, duration, formattedJson } from "../format.ts";
-import { badge, el, elWith, NONE, notice, panel, type Tone, userBlock, userText, type View } from "../html.ts";
+import { badge, el, elWith, NONE, panel, type Tone, userBlock, userText, type View } from "../html.ts";
+import { usePoll } from "../poll.ts";
 import { type Column, expander, table } from "../table.ts";
 import type { Changes } from "./changes.ts";
 import { jobPath } from "./common.ts";
-import { Download } from "./download.ts";
 import { sendMessage } from "./forms.ts";
+import { LargeValue, notLoaded } from "./large-value.ts";
 import { timeAxis } from "./time-axis.ts";
 
 const TONES: Readonly<Record<TimelineRow["state"], Tone>> = {
@@ -83,28 +83,25 @@ function summaryOf({ child, retries, until, result, error }: TimelineRow): View 
   return parts.length === 0 ? NONE : parts.map((part) => el("span", part));
 }
 
-function detailOf({ queue, id }: JobDetail, { name, startedAt, result, isResultLarge, error }: TimelineRow): View {
+function detailOf(job: JobDetail, { name, startedAt, result, isResultLarge, error }: TimelineRow): View {
   return [
     el("p", el("b.mono", userText(name)), ` began at ${clock(startedAt)}.`),
-    isResultLarge && h(LargeResult, { queue, id, name }),
+    isResultLarge && h(LargeResult, { job, name }),
     [isResultLarge ? undefined : result, error].map(
       (text) => text !== undefined && userBlock(formattedJson(text) ?? text),
     ),
   ];
 }
 
-/** It is fetched once, since a recorded result does not change. */
-function LargeResult({ queue, id, name }: StepRef): View {
-  const [view, setView] = useState<View>(el("p", "Loading…"));
-  const shown = (json: string | undefined): View =>
-    json === undefined
-      ? el("p", "A done job keeps only the size of a large result.")
-      : userBlock(formattedJson(json) ?? json);
-  useEffect(() => {
-    call("step", { queue, id, name }).then(
-      ({ json, parts }) => setView(parts ? h(Download, { queue, parts, name: "step" }) : shown(json)),
-      (error: Error) => setView(notice("bad", error.message)),
-    );
-  }, [queue, id, name]);
-  return view;
+/** A recorded result does not change, but the job may drop it when it is done, or when memory is short. */
+function LargeResult({ job, name }: { readonly job: JobDetail; readonly name: string }): View {
+  const { queue, id } = job;
+  const polled = usePoll("constant", [job.state === "done", job.isDropped], (call) =>
+    call("step", { queue, id, name }),
+  );
+  if (polled.data === undefined) return notLoaded(polled);
+  const { json, parts } = polled.data;
+  if (parts !== undefined) return h(LargeValue, { queue, id, parts, name });
+  if (json !== undefined) return userBlock(formattedJson(json) ?? json);
+  return el("p", `Only its size is left. A done job drops the results of steps above ${SHOWN_RESULT_BYTES} bytes.`);
 }

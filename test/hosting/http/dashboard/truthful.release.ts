@@ -1,0 +1,327 @@
+// The page in Chromium says what is so: its filters, its age, its outcomes, large values, and what it keeps.
+import { json } from "node:stream/consumers";
+import type { Page, Request } from "playwright-core";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { generateSecret, issueCredential } from "../../../../mod.ts";
+import { viewstampJobs } from "../../../../src/entry/jobs.ts";
+import { kv as kvMachine } from "../../../../src/services/kv/machine.ts";
+import { locks } from "../../../../src/services/locks/machine/machine.ts";
+import { shop } from "../../../harness/shop.ts";
+import { until } from "../../../harness/until.ts";
+import { gate } from "../../../services/jobs/support.ts";
+import { Cluster } from "../cluster.ts";
+import { CALM, change, closed, field, inBrowser, look, open, press, refused, row, said, signIn } from "./browser.ts";
+import { jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
+
+async function withJobs() {
+  const cluster = await Cluster.ready(["a"], { ...CALM, machines: [viewstampJobs] });
+  return { jobs: await jobsOf(cluster), url: pageUrl(cluster, "a") };
+}
+
+const goTo = (page: Page, hash: string) => page.evaluate(`location.hash = ${JSON.stringify(hash)}`);
+
+async function downloaded(page: Page, name: string) {
+  const [download] = await Promise.all([page.waitForEvent("download"), press(page, `Download ${name} as JSON`)]);
+  return [download.suggestedFilename(), await json(await download.createReadStream())];
+}
+
+inBrowser("jobs are found by tag and by what they await, also in links and in changes of all", async () => {
+  const { jobs, url } = await withJobs();
+  const tag = "user:Doe, Jane&co";
+  jobs.work("q", (job) => job.waitFor(job.data));
+  const all = { a: ["approval 1", tag], b: ["payment", tag], c: ["approval 2", "other"], d: ["payment", "other"] };
+  for (const [id, [name, one]] of Object.entries(all)) await jobs.add("q", name, { id, tags: [one] });
+  await until("all jobs wait", async () => (await jobs.counts("q")).delayed === 4);
+  const cancelled = async () => (await jobs.list("q", { state: "cancelled" })).jobs.map(({ id }) => id).sort();
+  const page = await open(url, "#jobs?queue=q&id=a");
+  await page.getByRole("link", { name: tag }).click();
+  await page.getByText("2 jobs on page 1").waitFor();
+  await page.getByLabel("States").getByText("delayed").click();
+  await field(page, "Awaiting message").fill("appro");
+  await page.getByText("1 job on page 1").waitFor();
+  await page.reload();
+  assert.is(await field(page, "With tag").inputValue(), tag);
+  await look(page, "filters");
+  await press(page, "Cancel all…");
+  await page.getByText(`1 delayed job with the tag ${tag} and awaiting a message that begins with appro now`).waitFor();
+  await press(page, "Cancel all delayed jobs");
+  await said(page, "Cancelled 1 job.");
+  assert.equal(await cancelled(), ["a"]);
+  await goTo(page, "#jobs?queue=q&state=delayed&awaits=payment");
+  await page.getByText("2 jobs on page 1").waitFor();
+  await change(page, "Cancel all…");
+  assert.equal(await cancelled(), ["a", "b", "d"]);
+  await goTo(page, "#jobs?queue=q&state=cancelled&tag=other");
+  await page.getByText("1 job on page 1").waitFor();
+  await change(page, "Retry all…");
+  assert.equal(await cancelled(), ["a", "b"]);
+  await field(page, "Part of an id").fill("a");
+  await page.getByText("No job with the tag other matches.").waitFor();
+});
+
+inBrowser("a change of all jobs with a tag says when more match than it takes", async () => {
+  const { jobs, url } = await withJobs();
+  await jobs.addMany("q", Array(5001).fill({ data: 1, tags: ["t"] }));
+  const page = await open(url, "#jobs?queue=q&state=waiting&tag=t");
+  await change(page, "Cancel all…");
+  await said(page, "Cancelled 5,000 jobs. More jobs match");
+  await page.getByText("1 job on page 1").waitFor();
+});
+
+inBrowser("an address with an unknown, empty or repeated filter shows no list", async () => {
+  const { jobs, url } = await withJobs();
+  await jobs.add("q", 1);
+  const page = await open(url);
+  for (const [hash, text] of [
+    [
+      "jobs?queue=q&state=waiting&tags=a",
+      'There is no filter "tags" here. This view takes queue, state, group, key, tag',
+    ],
+    ["jobs?queue=q&state=wating", 'There is no state "wating"'],
+    ["jobs?queue=q&state=waiting&group=", 'The filter "group" is empty'],
+    ["jobs?queue=q&tag=a&tag=b", '"tag" can be given only once'],
+    ["jobs?tag=a", 'There is no filter "tag"'],
+    ["machines?name=x", 'There is no filter "name"'],
+  ]) {
+    await goTo(page, `#${hash}`);
+    await page.getByRole("alert").getByText(text).waitFor();
+    assert.is(await page.locator("main :is(table, button)").count(), 0, hash);
+  }
+});
+
+inBrowser("after a proxy's early error, the page gives up only when the change can no longer be made", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const kv = await kvOf(cluster);
+  await kv.put({ key: "k", value: "v" });
+  const page = await open(pageUrl(cluster, "a"), "#keys?key=k");
+  let held: Request;
+  await page.route("**/api/write", (route) => {
+    held = route.request();
+    return route.fulfill({ status: 504 });
+  });
+  await press(page, "Delete…");
+  await press(page, "Delete key");
+  for (let presses = 0; presses < 3; presses++) await page.keyboard.press("Escape");
+  assert.is(await page.locator("dialog[open]").count(), 1);
+  await goTo(page, "#keys");
+  await said(page, "Delete key: The change may or may not have been made: the answer was HTTP 504");
+  const headers = { "Content-Type": "application/json" };
+  const late = await (await fetch(held.url(), { method: "POST", headers, body: held.postData() })).json();
+  assert.equal([late.message, (await kv.get("k"))?.value], ["it has not reached the primary in time", "v"]);
+});
+
+inBrowser("a list whose call hangs says how old it is, and does not rest for that wait", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const kv = await kvOf(cluster);
+  await kv.put({ key: "deleted", value: "v" });
+  const page = await open(pageUrl(cluster, "a"), "#keys");
+  await row(page, "deleted").waitFor();
+  const resumed = gate();
+  await page.route("**/api/keys", async (route) => {
+    await resumed;
+    const response = await route.fetch();
+    await route.fulfill({ response, headers: { ...response.headers(), "viewstamp-work-ms": "1" } }).catch(() => {});
+  });
+  await page
+    .getByRole("timer")
+    .getByText(/Last updated \d+ s ago/)
+    .waitFor();
+  await look(page, "age");
+  await kv.delete("deleted");
+  await page.evaluate(`{
+    const set = setTimeout;
+    window.rests = [];
+    window.setTimeout = (run, ms = 0, ...more) => (rests.push(ms), set(run, ms, ...more));
+  }`);
+  resumed.open();
+  await page.getByText("There are no keys.").waitFor();
+  await page.getByRole("timer").waitFor({ state: "detached" });
+  assert.is(await page.evaluate("Math.max(...rests)"), 1000);
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+});
+
+inBrowser("an edit of a schedule keeps a tag that has a comma", async () => {
+  const { jobs, url } = await withJobs();
+  await jobs.schedule("s", { queue: "q", everyMs: 1e9, tags: ["name:Doe, Jane"] });
+  const page = await open(url, "#jobs?schedule=s");
+  await press(page, "Edit…");
+  await field(page, "Tags: a, b").fill(`${await field(page, "Tags: a, b").inputValue()}, vip`);
+  await press(page, "Save schedule");
+  await closed(page);
+  assert.equal((await jobs.schedules())[0].tags, ["name:Doe, Jane", "vip"]);
+});
+
+inBrowser("a steal of a shared lock names the holder that has joined since", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  await (await locksOf(cluster, "first")).acquire("report", { mode: "shared" });
+  const page = await open(pageUrl(cluster, "a"), "#locks");
+  await press(page, "Steal…");
+  await (await locksOf(cluster, "second")).acquire("report", { mode: "shared" });
+  await press(page, "Steal lock");
+  await said(page, "Stole report from the holders that were shown. It is still held by second.");
+});
+
+inBrowser(
+  "a step's result is loaded again after a failure, and has no button once its job has dropped it",
+  async () => {
+    const { jobs, url } = await withJobs();
+    const [small, large] = [`${"s".repeat(5000)} the end`, `the start ${"l".repeat(200_000)}`];
+    jobs.work("q", async (job) => {
+      await job.step("small", () => small);
+      await job.step("large", () => large);
+      await job.waitFor("go");
+    });
+    await jobs.add("q", 1, { id: "j" });
+    const page = await open(url, "#jobs?queue=q&id=j");
+    await page.route("**/api/step", (route) =>
+      route.fulfill({ status: 503, json: { code: "Overloaded", message: "full" } }),
+    );
+    await press(page, "small");
+    await page.getByText("This is not loaded yet: full").waitFor();
+    await page.unrouteAll();
+    await page.getByText("s the end").waitFor();
+    await press(page, "large");
+    await page.locator("pre", { hasText: "the start" }).waitFor();
+    assert.equal(await downloaded(page, "large"), ["j-large.json", large]);
+    await jobs.send("q", "j", "go", true);
+    await page.getByText("Only its size is left").waitFor();
+    assert.is(await page.getByRole("button", { name: "Download" }).count(), 0);
+    await press(page, "small");
+    await page.locator(".detail", { hasText: "small began" }).getByText("Only its size is left").waitFor();
+  },
+);
+
+inBrowser("selected text stays in a stream that outgrows the panel", async () => {
+  const { jobs, url } = await withJobs();
+  const more = gate();
+  const lines = (from: number, length: number) =>
+    Array.from({ length }, (_, at) => `<${from + at}>${"x".repeat(999)}\n`);
+  jobs.work("q", (job) =>
+    job.stream("answer", async function* () {
+      yield* lines(0, 300);
+      await more;
+      yield* lines(300, 300);
+    }),
+  );
+  await jobs.add("q", 1, { id: "j" });
+  const page = await open(url, "#jobs?queue=q&id=j");
+  await page.getByText("300 values").waitFor();
+  const selected = `(() => {
+    const range = getSelection().getRangeAt(0);
+    return [range.toString(), range.getBoundingClientRect().top - document.querySelector(".stream").getBoundingClientRect().top];
+  })()`;
+  await page.evaluate(`{
+    const text = document.querySelector(".stream pre bdi").firstChild;
+    getSelection().setBaseAndExtent(text, text.data.indexOf("<299>"), text, text.data.indexOf("<299>") + 5);
+  }`);
+  const before = await page.evaluate(selected);
+  more.open();
+  await page.getByText("More follows once you clear the selection").waitFor();
+  assert.equal([before[0], await page.evaluate(selected)], ["<299>", before]);
+  await page.evaluate("getSelection().removeAllRanges()");
+  await page.getByText("600 values").waitFor();
+});
+
+inBrowser("a job with 1 MB of JSON is added and previewed, and a schedule's refusals are plain", async () => {
+  const { jobs, url } = await withJobs();
+  const data = { first: "word", rest: "x".repeat(1_000_000) };
+  jobs.work("q", () => `the result ${"r".repeat(3_000_000)}`);
+  const page = await open(url, "#jobs?queue=q");
+  await change(page, "Add job…", { Id: "j", "Data as JSON": JSON.stringify(data) });
+  await page.getByRole("link", { name: "Show it" }).click();
+  await page.locator("pre", { hasText: '"first": "word"' }).waitFor();
+  assert.equal(await downloaded(page, "data"), ["j-data.json", data]);
+  await press(page, "Show result");
+  await page.locator("pre", { hasText: "the result" }).waitFor();
+  await look(page, "large");
+
+  await goTo(page, "#jobs?queue=q");
+  await press(page, "Add schedule…");
+  const large = { Name: "s", "Every: ms": "1000", "Data as JSON": JSON.stringify("x".repeat(300_000)) };
+  await refused(page, large, /^what you have entered is too large: the limit is 128 KiB$/);
+  const short = { "Every: ms": "", "Data as JSON": "", "Or cron": "0 9 * *" };
+  await refused(page, short, /^cron "0 9 \* \*" is invalid: give five fields, as in "0 9 \* \* \*", or six with/);
+  await refused(page, { "Or cron": "0 9 * * x" }, /is invalid: "x" contains illegal characters/);
+  assert.equal(await jobs.schedules(), []);
+});
+
+inBrowser("Escape asks before it discards what was typed", async () => {
+  const page = await open((await withJobs()).url, "#jobs?queue=q");
+  await press(page, "Add job…");
+  await page.keyboard.press("Escape");
+  await closed(page);
+  await press(page, "Add job…");
+  await field(page, "Data as JSON").fill("[1]");
+  for (let presses = 0; presses < 3; presses++) await page.keyboard.press("Escape");
+  await look(page, "discard");
+  await press(page, "Keep editing");
+  assert.is(await field(page, "Data as JSON").inputValue(), "[1]");
+  await page.keyboard.press("Escape");
+  await press(page, "Discard");
+  await closed(page);
+  await press(page, "Add job…");
+  assert.is(await field(page, "Data as JSON").inputValue(), "");
+});
+
+inBrowser("Pause group begins with the list's group, and refuses a stray space", async () => {
+  const { jobs, url } = await withJobs();
+  await jobs.add("q", 1, { group: "acme" });
+  const page = await open(url, "#jobs?queue=q&group=acme");
+  await press(page, "Pause group…");
+  assert.is(await field(page, "Group").inputValue(), "acme");
+  await refused(page, { Group: "acme " }, "begins or ends with a space");
+  await field(page, "Group").fill("acme");
+  await page.keyboard.press("Enter");
+  await said(page, "Paused the group acme.");
+  assert.is((await jobs.queues())[0].pausedGroups, 1);
+});
+
+inBrowser("an expired credential empties the tab's storage, and Sign out then discards the draft", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a"], { ...CALM, secret });
+  const credentialOf = (ttlMs?: number) => issueCredential({ secret, subject: "ada", rights: ["admin"], ttlMs });
+  const [valid, expired] = [await credentialOf(), await credentialOf(1)];
+  await (await kvOf(cluster, valid)).put({ key: "k", value: "stored" });
+  const page = await open(pageUrl(cluster, "a"), "#keys?key=k");
+  const expire = async () => {
+    await page.route("**/api/*", (route) =>
+      route.continue({ headers: { ...route.request().headers(), authorization: `Bearer ${expired}` } }),
+    );
+    await field(page, "Credential").waitFor();
+    assert.is(await page.evaluate("sessionStorage.length"), 0);
+    await page.unrouteAll({ behavior: "wait" });
+  };
+  await signIn(page, valid);
+  await press(page, "Edit");
+  await field(page, "Value").fill("unsent");
+  await expire();
+  await signIn(page, valid);
+  assert.is(await field(page, "Value").inputValue(), "unsent");
+  assert.match(await page.evaluate("JSON.stringify(sessionStorage)"), "unsent");
+  await expire();
+  await press(page, "Sign out");
+  await signIn(page, valid);
+  await page.locator("pre", { hasText: "stored" }).waitFor();
+  assert.not.match(await page.evaluate("JSON.stringify(sessionStorage)"), /unsent|stored/);
+});
+
+inBrowser("the reason for a disabled Edit, every tab at 360 px, and a row's date are in sight", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, machines: [kvMachine, locks, viewstampJobs, shop] });
+  await (await kvOf(cluster)).put({ key: "k", value: new Uint8Array(1) });
+  const page = await open(pageUrl(cluster, "a"), "#keys?key=k");
+  await page.getByText("To edit bytes or carriage returns, use viewstamp put.").waitFor();
+  await page.setViewportSize({ width: 360, height: 700 });
+  const [first, last] = await Promise.all([0, 5].map((at) => page.locator(".top nav a").nth(at).boundingBox()));
+  assert.ok(last.x + last.width <= 360, `the last tab ends at ${last.x + last.width}`);
+  assert.ok(first.x >= 0);
+  await look(page, "tabs");
+  await page.setViewportSize({ width: 1010, height: 700 });
+  await goTo(page, "#machines?machine=shop&table=orders");
+  const cells = row(page, "buyer 99").locator("td");
+  assert.ok((await cells.first().boundingBox()).width < 150);
+  const cut = (all) => all.filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.textContent);
+  assert.equal(await page.locator("td, .expander").evaluateAll(cut), []);
+});
+
+test.run();
