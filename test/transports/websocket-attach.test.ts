@@ -68,6 +68,7 @@ test("the replica takes what is under its path, and gives it back when it stops"
   const client = await connect(replica.url);
   await client.put({ key: "k", value: "v" });
   await client.close();
+  await (await connect(`${replica.url}/`)).close();
   assert.is(await api.ok("GET /vs/v1/kv/k"), "v");
   const others = ["/", "/status", "/v1/kv/k", "/vsx", "/other/vs"];
   for (const path of others) assert.is(await api.ok(`GET ${path}`), "app");

@@ -3,6 +3,7 @@
  * @module
  */
 
+import type { Deadline } from "../protocol/deadline.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
@@ -18,7 +19,6 @@ import { SESSION_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
 import { checkFields } from "./argument-checks.ts";
 import { addressesOf, type ClusterAddresses, type GivenAddress } from "./connection/cluster-list.ts";
-import type { Greeting } from "./connection/hello.ts";
 import type { CallOptions, CommandOptions, QueryOptions } from "./contract.ts";
 import type { CalledMachine, ClientService } from "./service.ts";
 
@@ -82,7 +82,14 @@ export interface ClientOptions extends ClientTuning {
   /** The built-in machines that the client may call. Default: none. */
   readonly services?: readonly ClientService[];
   /** A node that lacks one of these refuses the client. A function gives fields of `Greeting`. Default: `machines`. */
-  readonly requiredMachines?: readonly MachineVersion[] | (() => Omit<Greeting, "credential">);
+  readonly requiredMachines?:
+    | readonly MachineVersion[]
+    | (() => {
+        machines?: readonly MachineVersion[];
+        namesSystem?: boolean;
+        urgent?: boolean;
+        deadline?: Deadline | undefined;
+      });
   /** The cluster of this process's data directory. Default: the first cluster that serves the client. */
   readonly clusterId?: string | undefined;
   /** What replaces `maxOutstanding` for a command that names its session. Opening a session then has no limit. */
