@@ -336,6 +336,7 @@ test("a graceful stop lets the core hand over, and sends its last messages", asy
     status: {
       ...status(7).status,
       gauges: [{ name: "clients", value: 1, limit: 10_000 }],
+      clock: { ...client.said().at(-1).status.clock, run: "a@1" },
       release: VERSION,
       recent: { snapshotPauseMs: 0, restorePauseMs: 0, diverged: false },
     },
@@ -440,6 +441,7 @@ test("status asks the core", async () => {
     ...status(1).status,
     gauges: [{ name: "clients", value: 0, limit: 10_000 }],
     release: VERSION,
+    clock: { run: "a@1", monotonicMs: 20, wallMs: 20 },
     recent: { snapshotPauseMs: 0, restorePauseMs: 0, diverged: false },
   });
 });
