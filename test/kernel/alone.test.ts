@@ -11,9 +11,10 @@ import { featureLevel, NEWEST_FEATURE_LEVEL } from "../../src/kernel/protocol/ma
 import { ReplicatedState } from "../../src/kernel/rsm/state/state.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { until } from "../harness/until.ts";
+import { root } from "../runtimes.ts";
 import { counterBy } from "./counter.ts";
 
-const MAX_GZIPPED_BYTES = 175_000;
+const MAX_GZIPPED_BYTES = 160_000;
 const PROGRAM = "test/kernel/counter.ts";
 
 const outfile = join(bundleFolder(), "counter.mjs");
@@ -32,11 +33,21 @@ function levelOf({ at, chunks }) {
 
 const statusesOf = (replicas) => Promise.all(replicas.map((replica) => replica.status()));
 
-test("the bundle has only the kernel, the memory transport and valibot", async () => {
+test("the bundle has only the kernel, the memory transport and valibot", () => {
   const others = Object.keys(metafile.inputs).filter((path) => !path.startsWith("src/kernel/"));
   const named = others.map((path) => /node_modules\/([^/]+)/.exec(path)?.[1] ?? path);
   assert.equal([...new Set(named)].sort(), [PROGRAM, "transports/memory.ts", "valibot"]);
-  const { outputFiles } = await build({ ...options, entryPoints: [PROGRAM], write: false });
+});
+
+test("a node of the kernel stays within its size", async () => {
+  const files = [
+    "src/kernel/replica/launch",
+    "src/kernel/machine/define",
+    "src/kernel/storage/memory",
+    "transports/memory",
+  ];
+  const stdin = { contents: files.map((file) => `export * from "./${file}.ts";`).join("\n"), resolveDir: root };
+  const { outputFiles } = await build({ ...options, stdin, write: false });
   const { length } = gzipSync(outputFiles[0].contents);
   assert.ok(length <= MAX_GZIPPED_BYTES, `${length} bytes`);
 });
