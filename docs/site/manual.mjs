@@ -7,8 +7,6 @@ import { pages, read, root, writePage } from "./paths.mjs";
 
 /** The index begins with this many paths, which the navigation shows open. */
 const PATHS = 3;
-/** With a target, VitePress leaves the link to the browser, which it must for a page that is not its own. */
-const PLAYGROUND_LINK = '**[Open the playground](../../playground/index.html){target="_self"}**';
 const LANGUAGES = { ".ts": "ts", ".mjs": "js", ".json": "json", ".yaml": "yaml", ".yml": "yaml", ".service": "ini" };
 
 function filesUnder(folder) {
@@ -49,10 +47,10 @@ function listingOf(example) {
 }
 
 export function writeManual() {
-  const paths = [...readdirSync(root), ...filesUnder("docs"), ...filesUnder("examples")];
+  const paths = [...readdirSync(root), ...filesUnder("docs"), ...filesUnder("examples"), "src/kernel/README.md"];
   for (const page of paths.filter((path) => path.endsWith(".md"))) {
     const listing = /^examples\/[^/]+\/README/.test(page) ? listingOf(posix.dirname(page)) : "";
-    const text = withSiteLinks(page, read(page)).replace(/^# The playground\n/, `$&\n${PLAYGROUND_LINK}\n`) + listing;
+    const text = withSiteLinks(page, read(page)) + listing;
     writePage(placeOf(page), page === "README.md" ? homePage(text) : text);
   }
   writePage("public/logo.svg", read("docs/images/logo.svg"));

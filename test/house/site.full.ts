@@ -91,12 +91,6 @@ test("the playground opens from the navigation, and elects a primary", async () 
   await page.getByText("primary", { exact: true }).first().waitFor();
 });
 
-test("the playground opens from its page in the manual", async () => {
-  await page.goto(`${site}examples/playground/index.html`);
-  await page.getByRole("link", { name: "Open the playground" }).click();
-  await page.getByRole("status").filter({ hasText: "Serving" }).waitFor();
-});
-
 test("no page has thrown, or loaded anything from outside the site", () => assert.equal(problems, []));
 
 test("the check of links finds a missing page, a missing anchor and a missing base", () => {
