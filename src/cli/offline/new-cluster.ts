@@ -12,12 +12,14 @@ import { ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { MachineVersion, ReplicatedMachine } from "../../kernel/protocol/machine.ts";
 import {
   canRun,
+  FEATURE_LEVELS,
   oldestOf,
   SYSTEM_MACHINE,
   versionsText,
   withoutSystem,
 } from "../../kernel/protocol/machine-versions.ts";
 import type { DurableMachines, Storage } from "../../kernel/protocol/storage.ts";
+import { loggedCall } from "../../kernel/protocol/subject.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../../kernel/protocol/view.ts";
 import { ReplicatedState } from "../../kernel/rsm/state/state.ts";
 import { movedHeader } from "../../kernel/rsm/state/state-chunks.ts";
@@ -154,9 +156,13 @@ export function withCalledSystem(origin: readonly MachineVersion[], entries: rea
 /** For each machine that is called, the newest version that a call names. The cluster may have run another. */
 function versionsCalled(entries: readonly Entry[]): Map<string, number> {
   const called = new Map<string, number>();
+  const raise = (machine: string, version: number): void =>
+    void called.set(machine, Math.max(version, called.get(machine) ?? 0));
   const note = (body: Uint8Array): void => {
-    const { machine, version } = decodeCall(body);
-    called.set(machine, Math.max(version, called.get(machine) ?? 0));
+    const { subject, body: call } = loggedCall(body);
+    if (subject !== undefined) raise(SYSTEM_MACHINE, FEATURE_LEVELS.subjects);
+    const { machine, version } = decodeCall(call);
+    raise(machine, version);
   };
   // A body that is not a call was refused when it executed, and changed nothing.
   for (const { kind, body } of entries) if (kind === "command") tryDecoding(() => note(body));

@@ -2,11 +2,13 @@
  * The records of a log as `viewstamp log dump` prints them.
  * @module
  */
+
 import { inspect } from "node:util";
 import { tryDecodeCall } from "../../kernel/machine/interceptor.ts";
 import type { Ballot } from "../../kernel/protocol/ballot.ts";
 import type { Entry } from "../../kernel/protocol/entry.ts";
 import type { MachineVersion } from "../../kernel/protocol/machine.ts";
+import { loggedCall } from "../../kernel/protocol/subject.ts";
 import type { View } from "../../kernel/protocol/view.ts";
 import { NOTE_NAME } from "../../kernel/storage/names.ts";
 import type { LogRecord } from "../../kernel/storage/records.ts";
@@ -103,8 +105,10 @@ function textOfBallot({ round, node }: Ballot): string {
 function textOfEntry({ kind, vid, seqno, time, session, number, body }: Entry): string {
   const whose = session.seqno > 0 ? ` of session ${viewstampText(session)}` : "";
   const which = number > 0 ? ` number ${number}` : "";
-  const call = kind === "command" ? tryDecodeCall(body) : undefined;
-  const what = call && `: ${call.machine}.${call.name} ${inspect(call.input, SHORT)}`;
+  const logged = kind === "command" ? loggedCall(body) : undefined;
+  const call = logged && tryDecodeCall(logged.body);
+  const by = logged?.subject ? ` for ${inspect(logged.subject, SHORT)}` : "";
+  const what = call && `: ${call.machine}.${call.name} ${inspect(call.input, SHORT)}${by}`;
   return `entry ${vid}.${seqno}: ${kind}${whose}${which}, time ${time}, ${body.length} bytes${what ?? ""}`;
 }
 
@@ -139,8 +143,10 @@ export function dumpObjects(file: string, { offset, bytes, content }: Piece): un
 function objectsOf(record: LogRecord): object[] {
   if (record.kind !== "append") return [record];
   return record.entries.map(({ bytes: _, body, kind, ...entry }) => {
-    const call = kind === "command" ? tryDecodeCall(body) : undefined;
+    const logged = kind === "command" ? loggedCall(body) : undefined;
+    const call = logged && tryDecodeCall(logged.body);
+    const by = logged?.subject ? { subject: logged.subject } : undefined;
     const known = call && { machine: call.machine, command: call.name, input: inspect(call.input, SHORT) };
-    return { kind: "entry", what: kind, ...entry, ...known, body: body.toBase64() };
+    return { kind: "entry", what: kind, ...entry, ...known, ...by, body: body.toBase64() };
   });
 }

@@ -7,21 +7,14 @@ import { MAX_CREDENTIAL_LENGTH } from "../../kernel/auth/credentials.ts";
 import { parseRight } from "../../kernel/auth/rights.ts";
 import { parseSecrets } from "../../kernel/auth/secrets.ts";
 import { checkOption, invalidOption, refuseUnknown } from "../../kernel/protocol/option-checks.ts";
-import {
-  ALGORITHM,
-  EXAMPLE_RIGHT,
-  isSubject,
-  isTextList,
-  keyOf,
-  MAX_SUBJECT_LENGTH,
-  tooLong,
-} from "./verify-credential.ts";
+import { isSubject, MAX_SUBJECT_LENGTH } from "../../kernel/protocol/subject.ts";
+import { ALGORITHM, EXAMPLE_RIGHT, isTextList, keyOf, tooLong } from "./verify-credential.ts";
 
 /** The options of `issueCredential`. */
 export interface CredentialOptions {
   /** The cluster's secret. If there are several, the first one signs. */
   readonly secret: string | readonly string[];
-  /** The service or user that the credential is for. Sessions, and the locks they hold, belong to the subject. */
+  /** The service or user that the credential is for. Handlers get it as `ctx.subject`, and sessions belong to it. */
   readonly subject: string;
   /**
    * Each is `"admin"`, `"MACHINE:read:NAME"` or `"MACHINE:write:NAME"`. NAME may end in `*`, and write includes read.

@@ -3,12 +3,13 @@
  * first use, so clients and nodes without a secret never load it.
  * @module
  */
+
 import { expiredText, MAX_CREDENTIAL_LENGTH, type Principal } from "../../kernel/auth/credentials.ts";
 import { parseRight, quoted } from "../../kernel/auth/rights.ts";
 import type { Secrets } from "../../kernel/auth/secrets.ts";
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
+import { isSubject, MAX_SUBJECT_LENGTH } from "../../kernel/protocol/subject.ts";
 
-export const MAX_SUBJECT_LENGTH = 256;
 /** The greatest time that a `Date` can hold. */
 const MAX_TIME_MS = 8.64e15;
 /** The clock tolerance. It applies only to `nbf`, which an issuer sets from its own clock. */
@@ -75,10 +76,6 @@ function principalOf({ sub, rights, exp }: Claims): Principal {
   } catch (error) {
     throw unauthorized(`the credential of ${quoted(sub)} is not valid: ${(error as Error).message}`);
   }
-}
-
-export function isSubject(value: unknown): value is string {
-  return typeof value === "string" && value.length > 0 && value.length <= MAX_SUBJECT_LENGTH;
 }
 
 export function isTextList(value: unknown): value is readonly string[] {

@@ -3,6 +3,7 @@
  * `jose` must stay out of clients' bundles.
  * @module
  */
+import { APP_SUBJECT } from "./credentials.ts";
 
 /** Long enough for clocks that differ by minutes. The client renews it. */
 const LIFETIME_SECONDS = 3600;
@@ -14,7 +15,7 @@ export function appCredentials(secrets: readonly string[], wallNow: number): Pro
 
 async function appCredential(secret: string, wallNow: number): Promise<string> {
   const encoder = new TextEncoder();
-  const claims = { sub: "~app", rights: ["admin"], exp: Math.floor(wallNow / 1000) + LIFETIME_SECONDS };
+  const claims = { sub: APP_SUBJECT, rights: ["admin"], exp: Math.floor(wallNow / 1000) + LIFETIME_SECONDS };
   const signed = [{ alg: "HS256" }, claims].map((part) => base64Url(encoder.encode(JSON.stringify(part)))).join(".");
   const key = await crypto.subtle.importKey("raw", encoder.encode(secret), { name: "HMAC", hash: "SHA-256" }, false, [
     "sign",

@@ -2,6 +2,7 @@
  * What a node knows of a caller once `Security` has verified its credential (docs/operations/security.md).
  * @module
  */
+import { UNKNOWN_SUBJECT } from "../protocol/subject.ts";
 import { quoted, type Right } from "./rights.ts";
 
 /** The contents of a verified credential. */
@@ -10,6 +11,21 @@ export interface Principal {
   readonly rights: readonly Right[];
   /** Wall-clock milliseconds since 1970; `undefined` if the credential does not expire. */
   readonly expiresAt: number | undefined;
+}
+
+/** The subjects of the credentials that viewstamp signs for an application, and for a node that forwards requests. */
+export const APP_SUBJECT = "~app";
+export const NODE_SUBJECT = "~node";
+
+/**
+ * The subject for which a caller's calls run. A user who has the name of one of our own credentials keeps it, or a
+ * machine would take that user for the application.
+ */
+export function subjectOf(principal: Principal | undefined): string | undefined {
+  if (principal === undefined) return undefined;
+  const { subject, rights } = principal;
+  if (subject === APP_SUBJECT && rights.includes("admin")) return undefined;
+  return subject === NODE_SUBJECT && rights.includes("admin") ? UNKNOWN_SUBJECT : subject;
 }
 
 /** A credential must fit into the bytes that a connection may send before its handshake ends. */

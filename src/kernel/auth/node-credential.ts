@@ -4,7 +4,7 @@
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
-import { expiredText, type Principal } from "./credentials.ts";
+import { expiredText, NODE_SUBJECT, type Principal } from "./credentials.ts";
 
 /** Long enough for clocks that differ by minutes. */
 const LIFETIME_MS = 600_000;
@@ -29,7 +29,7 @@ export function nodePrincipal(
   if (hex === undefined) return undefined;
   const signature = Uint8Array.fromHex(hex);
   if (!isSigned(new TextEncoder().encode(expiresAt), signature)) return undefined;
-  const principal: Principal = { subject: "~node", rights: ["admin"], expiresAt: Number(expiresAt) };
+  const principal: Principal = { subject: NODE_SUBJECT, rights: ["admin"], expiresAt: Number(expiresAt) };
   if (expiredText(principal, wallNow) === undefined) return principal;
   throw new ViewstampError("Unauthorized", "a node's own credential has expired: set the clocks of the nodes");
 }

@@ -74,6 +74,11 @@ export function forbiddenText(subject: string, missing: Need): string {
   return `the credential of ${quoted(subject)} lacks the right ${quoted(formatRight(missing))}: issue a credential that has it`;
 }
 
+/** The message of a `Forbidden` error for a call that names a subject. */
+export function namedSubjectText(own: string): string {
+  return `only a caller with every right may pass subject, and the credential of ${quoted(own)} lacks "admin": leave subject out`;
+}
+
 /** A user's text for a message: shortened, in quotes, with control characters escaped. */
 export function quoted(text: string): string {
   const shown = text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text;

@@ -3,9 +3,11 @@
  * conventions, or that forgets an `await`.
  * @module
  */
+
 import { hasCode, ViewstampError } from "../protocol/errors.ts";
-import { awaitHint, isPromise, refuseUnknown } from "../protocol/option-checks.ts";
+import { awaitHint, checkOption, isPromise, refuseUnknown } from "../protocol/option-checks.ts";
 import { lacksPermission } from "../protocol/permission-errors.ts";
+import { isSubject, MAX_SUBJECT_LENGTH } from "../protocol/subject.ts";
 
 /** Right calls, by the name of a call, or of another library's option that needs a different call here. */
 export type Examples = Readonly<Record<string, string>>;
@@ -32,6 +34,13 @@ export function checkFields(given: unknown, known: readonly string[], call: stri
   } catch (error) {
     throw withExample(examples, error, call);
   }
+}
+
+/** A URL cannot carry half of a surrogate pair. @throws {ViewstampError} `InvalidOptions` */
+export function checkSubject(subject: unknown): void {
+  if (subject === undefined) return;
+  const isValid = isSubject(subject) && subject.isWellFormed();
+  checkOption(isValid, "subject", `a well-formed string of 1 to ${MAX_SUBJECT_LENGTH} characters`, subject);
 }
 
 /** A promise passes for an empty object. */

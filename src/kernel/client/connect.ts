@@ -52,8 +52,8 @@ export type QueryCaller<Of extends AnyQuery> = Caller<InputOf<Of>, QueryOptions,
 
 /** The `live` method of a query. Its input is optional if the schema allows `undefined`. */
 export type LiveCaller<Input, Output> = undefined extends Input
-  ? (input?: Input, options?: LiveOptions) => AsyncGenerator<Output, void, undefined>
-  : (input: Input, options?: LiveOptions) => AsyncGenerator<Output, void, undefined>;
+  ? (input?: Input, options?: LiveOptions & Pick<QueryOptions, "subject">) => AsyncGenerator<Output, void, undefined>
+  : (input: Input, options?: LiveOptions & Pick<QueryOptions, "subject">) => AsyncGenerator<Output, void, undefined>;
 
 /** The further methods that a built-in machine gives its clients, such as `watch` of `kv`. */
 export type MethodsOf<Of> = Of extends { readonly client: { readonly methods: (core: never) => infer Methods } }

@@ -26,10 +26,19 @@ export interface CallOptions {
 export interface CommandOptions extends CallOptions {
   /** Runs the command only in this session. If the session has ended, the call rejects with `SessionExpired`. */
   readonly session?: SessionId;
+  /**
+   * Makes the call for this user, whom the handler gets as `ctx.subject`. Only a caller with every right may pass it;
+   * others get `Forbidden`. The rights stay the caller's.
+   * @default the subject of the caller's credential
+   */
+  readonly subject?: string | undefined;
 }
 
+/** In the options of a call that a node forwards: the subject of its own caller, which may have none. */
+export const FORWARDED_FOR: unique symbol = Symbol("viewstamp.forwardedFor");
+
 /** The options of a query. */
-export interface QueryOptions extends CallOptions {
+export interface QueryOptions extends CallOptions, Pick<CommandOptions, "subject"> {
   /**
    * A `linearizable` query sees every write that completed before it. A `local` query reads the state of the connected
    * node, which may be out of date.
@@ -55,7 +64,7 @@ export interface LiveOptions {
 }
 
 /** The options of `pull`. They are not validated, and the callbacks must not throw. */
-export interface PullOptions extends LiveOptions {
+export interface PullOptions extends LiveOptions, Pick<CommandOptions, "subject"> {
   /** The fingerprint of the result that the caller already has. The pull waits for a different one. Default: none. */
   readonly known?: string | undefined;
   /** Called now and then with a log index at which the query still had the known result. */

@@ -10,6 +10,7 @@ import type { Environment } from "../protocol/environment.ts";
 import { MachineError, ViewstampError } from "../protocol/errors.ts";
 import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
 import type { SessionId } from "../protocol/session.ts";
+import { wrapCall } from "../protocol/subject.ts";
 import { AcceptedWrites } from "./accepted-writes.ts";
 import { isAccepted, RELEASES } from "./accepting.ts";
 import { withExample } from "./argument-checks.ts";
@@ -23,6 +24,7 @@ import type {
   QueryOptions,
   SessionChange,
 } from "./contract.ts";
+import { FORWARDED_FOR } from "./contract.ts";
 import { Engine, type EngineObserver } from "./engine.ts";
 import { closedError } from "./errors.ts";
 import { Handlers } from "./handlers.ts";
@@ -195,7 +197,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return traced(machine, command, input, (resolve, reject, sent = input) => {
       checkCommandOptions(options);
       if (this.#refuses(machine, options, reject)) return;
-      const body = this.#encode(machine, command, sent);
+      const body = this.#encode(machine, command, sent, options);
       const what = `${machine}.${command}`;
       const { session } = options;
       const reserved = session === undefined ? undefined : this.#reservedSlots?.(machine);
@@ -224,7 +226,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
       checkQueryOptions(options);
       if (this.#refuses(machine, options, reject)) return;
       const { consistency = "linearizable" } = options;
-      const body = this.#encode(machine, query, input);
+      const body = this.#encode(machine, query, input, options);
       const what = `${machine}.${query}`;
       const call = this.#engine.begin(what, options, this.#resolver(machine, what, false, resolve), reject);
       if (call !== undefined) this.#engine.query(call, body, consistency);
@@ -245,7 +247,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
       };
       const { known = "", timeoutMs = this.#timeoutMs, signal, onTrouble, onUnchanged } = options;
       // A pull may wait for days, and must not keep a shared buffer alive.
-      const body = this.#encode(machine, query, input).slice();
+      const body = this.#encode(machine, query, input, options).slice();
       this.#engine.pull({ what, body, known, timeoutMs, signal, onTrouble, onUnchanged, resolve: published, reject });
     });
   }
@@ -302,10 +304,12 @@ export class PromiseClient implements AdminCore, EngineObserver {
     return error !== undefined;
   }
 
-  #encode(machine: string, name: string, input: unknown): Uint8Array {
+  #encode(machine: string, name: string, input: unknown, options: Pick<CommandOptions, "subject">): Uint8Array {
     const sent = versionedInput(this.#machines.get(machine) ?? { version: 1 }, name, input);
     try {
-      return encodeCall(machine, name, sent.input, sent.version);
+      const body = encodeCall(machine, name, sent.input, sent.version);
+      if (FORWARDED_FOR in options) return wrapCall(options[FORWARDED_FOR] as string | undefined, body);
+      return options.subject === undefined ? body : wrapCall(options.subject, body);
     } catch (error) {
       throw withExample({}, error, "", input);
     }

@@ -7,6 +7,7 @@ import { ViewstampError } from "../protocol/errors.ts";
 import { fingerprintOf } from "../protocol/fingerprint.ts";
 import { checkOption, checkSignal, refuseUnknown } from "../protocol/option-checks.ts";
 import { offAbort, onAbort } from "./aborts.ts";
+import { checkSubject } from "./argument-checks.ts";
 import type { ClientCore, LiveOptions, Pulled, PullOptions } from "./contract.ts";
 import { Handlers } from "./handlers.ts";
 
@@ -28,9 +29,10 @@ export function liveQuery(
   machine: string,
   query: string,
   input: unknown,
-  options: LiveOptions = {},
+  options: LiveOptions & Pick<PullOptions, "subject"> = {},
 ): AsyncGenerator<unknown, void, undefined> {
-  refuseUnknown(options, LIVE_OPTION_NAMES, "a live query");
+  refuseUnknown(options, [...LIVE_OPTION_NAMES, "subject"], "a live query");
+  checkSubject(options.subject);
   return subscription(core, machine, options, async function* (pull) {
     for (let known = ""; ;) {
       const { value, body } = await pull(query, input, { known });
@@ -51,12 +53,12 @@ export type AtClose = "ends" | "rejects";
 export function subscription<Item>(
   core: ClientCore,
   machine: string,
-  options: LiveOptions,
+  options: LiveOptions & Pick<PullOptions, "subject">,
   produce: (pull: Puller) => AsyncIterable<Item>,
   atClose: AtClose = "ends",
 ): AsyncGenerator<Item, void, undefined> {
   checkLiveOptions(options);
-  const { signal, timeoutMs } = options;
+  const { signal, timeoutMs, subject } = options;
   const left = new AbortController();
   const leave = (): void => left.abort();
   const outageHandlers = new Handlers<[ViewstampError | undefined]>(core.environment);
@@ -77,6 +79,7 @@ export function subscription<Item>(
         signal: left.signal,
         timeoutMs: limit,
         onTrouble,
+        subject,
       });
       hasStarted = true;
       return pulled;

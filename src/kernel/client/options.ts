@@ -17,7 +17,7 @@ import {
 } from "../protocol/option-checks.ts";
 import { SESSION_DEFAULTS } from "../protocol/options.ts";
 import type { Transport } from "../protocol/transport.ts";
-import { checkFields } from "./argument-checks.ts";
+import { checkFields, checkSubject } from "./argument-checks.ts";
 import { addressesOf, type ClusterAddresses, type GivenAddress } from "./connection/cluster-list.ts";
 import type { CallOptions, CommandOptions, QueryOptions } from "./contract.ts";
 import type { CalledMachine, ClientService } from "./service.ts";
@@ -173,8 +173,8 @@ export function checkCredential(credential: unknown): void {
 
 const TIMEOUT_RANGE = `a number above 0 and at most ${MAX_TIMEOUT_MS}`;
 const callOptionNames = ["signal", "timeoutMs"];
-const commandOptionNames = [...callOptionNames, "session"];
-const queryOptionNames = [...callOptionNames, "consistency"];
+const commandOptionNames = [...callOptionNames, "session", "subject"];
+const queryOptionNames = [...callOptionNames, "consistency", "subject"];
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function checkCallOptions(options: CallOptions): void {
@@ -184,11 +184,13 @@ export function checkCallOptions(options: CallOptions): void {
 /** @throws {ViewstampError} `InvalidOptions` */
 export function checkCommandOptions(options: CommandOptions): void {
   checkOptions(options, commandOptionNames);
+  checkSubject(options.subject);
 }
 
 /** @throws {ViewstampError} `InvalidOptions` */
 export function checkQueryOptions(options: QueryOptions): void {
   checkOptions(options, queryOptionNames);
+  checkSubject(options.subject);
   const { consistency } = options;
   const isValid = consistency === undefined || consistency === "linearizable" || consistency === "local";
   checkOption(isValid, "consistency", '"linearizable" or "local"', consistency);

@@ -89,25 +89,35 @@ function modeOf(kind: CallKind): "read" | "write" {
 
 const UNRESTRICTED: readonly NamePattern[] = Object.freeze([Object.freeze({ ...EVERY_NAME })]);
 
-/** `onTimeRead` tells a subscription that its result can change without a log entry. */
+/**
+ * `onTimeRead` tells a subscription that its result can change without a log entry, and
+ * `onRightsRead` that it depends on the caller.
+ */
 export function queryContext(
   now: number,
   readable: readonly NamePattern[] = UNRESTRICTED,
   onTimeRead?: () => void,
   date?: number,
+  onRightsRead?: () => void,
 ): QueryContext {
-  const mayRead = (name: string): boolean => readable.some((granted) => covers(granted, { name, isPrefix: false }));
-  if (onTimeRead === undefined) return { now, date, readable, mayRead };
+  const mayRead = (name: string): boolean => {
+    onRightsRead?.();
+    return readable.some((granted) => covers(granted, { name, isPrefix: false }));
+  };
+  if (onTimeRead === undefined && onRightsRead === undefined) return { now, date, readable, mayRead };
   return {
     get now() {
-      onTimeRead();
+      onTimeRead?.();
       return now;
     },
     get date() {
-      if (date !== undefined) onTimeRead();
+      if (date !== undefined) onTimeRead?.();
       return date;
     },
-    readable,
+    get readable() {
+      onRightsRead?.();
+      return readable;
+    },
     mayRead,
   };
 }

@@ -69,6 +69,12 @@ export interface StepContext {
 export interface CommandContext extends StepContext {
   /** The session that sent the command. */
   readonly session: SessionId;
+  /**
+   * The subject of the caller's verified credential, or the `subject` that a caller with every right has passed. It is
+   * the same on every replica. It is `undefined` for a caller without a credential, and for a handle of `open` that
+   * has the secret or the directory. A copy such as `{ ...ctx }` lacks it.
+   */
+  readonly subject?: string | undefined;
 }
 
 /**
@@ -121,6 +127,8 @@ export interface QueryContext {
    * query.
    */
   readonly date?: number | undefined;
+  /** The caller's subject, as in `CommandContext`. It is `undefined` in `gauges`. */
+  readonly subject?: string | undefined;
   /**
    * Whether the caller may read this name. A listing declares `names: () => []` and leaves out the other names.
    * Nodes always provide it; it is optional so that a test can call a query with `{ now }` alone.

@@ -2,9 +2,9 @@
  * Lets `Services.intercept` stand in front of all machines, so that it can call them and see their notices.
  * @module
  */
-import type { CallAccess, ReadScope } from "../protocol/access.ts";
+import type { CallAccess } from "../protocol/access.ts";
 import { type Call, decodeCall } from "../protocol/calls.ts";
-import type { Applied, EntryContext, Exception, Notice, Tick } from "../protocol/machine.ts";
+import type { Applied, Asker, EntryContext, Exception, Notice, Tick } from "../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { CallKind } from "./access.ts";
@@ -14,7 +14,7 @@ export interface QueryRequest {
   readonly now: number;
   readonly calendarOffset: number | undefined;
   readonly guessedOffset?: number | undefined;
-  readonly scope: ReadScope | undefined;
+  readonly asker: Asker | undefined;
   readonly onThrown: ((thrown: Exception) => void) | undefined;
   readonly onTimeRead: (() => void) | undefined;
 }

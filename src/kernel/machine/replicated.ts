@@ -3,11 +3,12 @@
  * @module
  */
 
-import type { CallAccess, ReadScope } from "../protocol/access.ts";
+import type { CallAccess } from "../protocol/access.ts";
 import { calleeOf } from "../protocol/calls.ts";
 import { inMachine } from "../protocol/errors.ts";
 import type {
   Applied,
+  Asker,
   CheckedRestoration,
   EntryContext,
   Exception,
@@ -213,7 +214,7 @@ export class Combination implements ReplicatedMachine {
   query(
     query: Uint8Array,
     now: number,
-    scope?: ReadScope,
+    asker?: Asker,
     onThrown?: (thrown: Exception) => void,
     onTimeRead?: () => void,
     calendarOffset?: number,
@@ -221,7 +222,7 @@ export class Combination implements ReplicatedMachine {
   ): Uint8Array {
     const call = tryDecodeCall(query);
     const listing = call && answerAboutTables(call, this.#router.running, this.#maxReplyBytes);
-    return listing ?? this.#front.query(call, { now, calendarOffset, guessedOffset, scope, onThrown, onTimeRead });
+    return listing ?? this.#front.query(call, { now, calendarOffset, guessedOffset, asker, onThrown, onTimeRead });
   }
 
   changedNames(machine: string, after: number): readonly string[] | undefined {

@@ -9,6 +9,7 @@ import type { EntryContext, Notice } from "../protocol/machine.ts";
 import { parseSessionId, type SessionId } from "../protocol/session.ts";
 import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import type { CommandContext, JobAdder, SessionEndContext } from "./definition.ts";
+import type { SubjectReader } from "./runner/subject.ts";
 import type { Outbox } from "./services.ts";
 
 const NO_NOTICES: readonly Notice[] = [];
@@ -26,6 +27,7 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
   /** For the built-in machines. */
   readonly hasLevel: (featureLevel: number) => boolean;
   #outbox: Outbox | undefined;
+  #subject: SubjectReader | undefined;
   #isActive = false;
   #notices: Notice[] | undefined;
   #random: Sfc32 | undefined;
@@ -64,6 +66,17 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
     return this;
   }
 
+  /** It is no own property, so that logging or copying the context does not read it. */
+  get subject(): string | undefined {
+    return this.#subject?.read();
+  }
+
+  /** Gives the handler a subject until the end of this entry. */
+  calledBy(subject: SubjectReader): SubjectReader {
+    this.#subject = subject;
+    return subject;
+  }
+
   /** Allows `addJob` until the end of this entry. */
   collectIn(outbox: Outbox): Outbox {
     this.#outbox = outbox;
@@ -77,6 +90,7 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
     this.#notices = undefined;
     this.#random = undefined;
     this.#outbox = undefined;
+    this.#subject = undefined;
     return notices;
   }
 

@@ -12,6 +12,8 @@ export interface Request {
   readonly type: "request";
   /** As in `Query`. It decides which queues a refusal may name. */
   readonly scope?: ReadScope | undefined;
+  /** As in `Query`. */
+  readonly subject?: string | undefined;
   readonly session: Viewstamp;
   /** Consecutive from 1 within the session. Requests execute in this order. */
   readonly number: number;
@@ -46,6 +48,8 @@ export interface Query {
   readonly body: Uint8Array;
   /** What the caller may read. The node sets it from the credential; it is never sent. */
   readonly scope?: ReadScope | undefined;
+  /** For whom the call runs. The node sets it from the credential, or from an admin's `wrapCall`; it is never sent. */
+  readonly subject?: string | undefined;
 }
 
 /**
@@ -60,6 +64,8 @@ export interface Subscribe {
   readonly body: Uint8Array;
   /** As in `Query`. */
   readonly scope?: ReadScope | undefined;
+  /** As in `Query`. */
+  readonly subject?: string | undefined;
 }
 
 /** Withdraws the `subscribe` with this number. It has no answer. */

@@ -8,7 +8,8 @@ import type { Viewstamp } from "./view.ts";
  * What a log entry does.
  *
  * - `open`: opens a session whose id is this entry's viewstamp; the body is its TTL.
- * - `command`: a machine command of a session; the body is the client's bytes, unchanged.
+ * - `command`: a machine command of a session; the body is the client's bytes, after the caller's subject if it has one
+ *   (`loggedCall`).
  * - `skip`: stands for a request that its client abandoned, so that later requests of the session can run.
  * - `end`: ends a session, because its client closed it or its TTL expired.
  * - `tick`: a machine's deadline is due, or another kind of `Tick`; `decodeTick` has the bodies.

@@ -43,6 +43,7 @@ export const FEATURE_LEVELS = {
   keptKinds: 7,
   pauseTicks: 7,
   indexes: 8,
+  subjects: 8,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

@@ -17,6 +17,8 @@ export interface EntryContext {
   /** Replicated time in milliseconds: the same on every replica, never going back, not a wall clock. */
   readonly now: number;
   readonly viewstamp: Viewstamp;
+  /** Of a command's caller. It may be `UNKNOWN_SUBJECT`. */
+  readonly subject?: string | undefined;
   /** The date is `now` plus this. `undefined` until the log has a first offset. */
   readonly calendarOffset?: number | undefined;
   /** Stands in for a missing `calendarOffset`, but only in `Date.now()`. */
@@ -27,6 +29,16 @@ export interface EntryContext {
   readonly onWrite?: (digest: number) => void;
   /** Applies to a user's command. A built-in machine is not asked. */
   readonly replyCheck?: ReplyCheck;
+}
+
+/** The caller of a query. */
+export interface Asker {
+  /** Without it the caller may read everything. */
+  readonly scope?: ReadScope | undefined;
+  /** As in `EntryContext`. */
+  readonly subject?: string | undefined;
+  /** Called if the query reads the subject or the rights. Its result then holds only for callers with the same ones. */
+  readonly onCallerRead?: (() => void) | undefined;
 }
 
 export interface ReplyCheck {
@@ -157,14 +169,11 @@ export interface MachineExecution {
   /** Releases what the session held. `isLost` means that it expired instead of being closed. */
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
   tick(context: EntryContext, tick: Tick): readonly Notice[];
-  /**
-   * Never throws, changes nothing. Without `scope` the caller may read everything. `onTimeRead` is called if the query
-   * reads `now`.
-   */
+  /** Never throws, changes nothing. `onTimeRead` is called if the query reads `now`. */
   query(
     query: Uint8Array,
     now: number,
-    scope?: ReadScope,
+    asker?: Asker,
     onThrown?: (thrown: Exception) => void,
     onTimeRead?: () => void,
     calendarOffset?: number,

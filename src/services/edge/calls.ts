@@ -3,8 +3,8 @@
  * @module
  */
 
-import { withExample } from "../../kernel/client/argument-checks.ts";
-import type { CallOptions } from "../../kernel/client/contract.ts";
+import { checkSubject, withExample } from "../../kernel/client/argument-checks.ts";
+import type { CallOptions, CommandOptions } from "../../kernel/client/contract.ts";
 import { toJson } from "../../kernel/client/http/json.ts";
 import type { AnyMachine } from "../../kernel/machine/definition.ts";
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
@@ -14,7 +14,7 @@ import { checkOptions } from "./checks.ts";
 import { type Settings, send } from "./send.ts";
 import type { EdgeKv, EdgeMachineOptions } from "./types.ts";
 
-type Method = (input?: unknown, options?: CallOptions) => Promise<unknown>;
+type Method = (input?: unknown, options?: CallOptions & Pick<CommandOptions, "subject">) => Promise<unknown>;
 
 const KV_QUERIES = ["get", "getWithTtl", "getMany", "list", "scan", "changes"];
 
@@ -28,7 +28,12 @@ export function machineCalls(settings: Settings, name: string, options: EdgeMach
   checkOption(typeof name === "string" && /^[\w$]+$/.test(name), "machine", "the name of a machine", name);
   checkOptions(options, ["version", "queries"], "machine");
   const { queries, version } = options;
-  return methods((call) => methodOf(settings, name, call, queries?.includes(call) ? "query" : "command", version));
+  return methods((call) => async (input, given = {}) => {
+    checkOptions(given, ["signal", "timeoutMs", "subject"], "a call");
+    const { subject, ...rest } = given;
+    checkSubject(subject);
+    return methodOf(settings, name, call, queries?.includes(call) ? "query" : "command", version, subject)(input, rest);
+  });
 }
 
 export function kvCalls(settings: Settings): EdgeKv {
@@ -54,8 +59,20 @@ function methods(methodNamed: (call: string) => Method): object {
   return new Proxy({ then: undefined, toJSON: undefined }, { get });
 }
 
-export function methodOf(settings: Settings, machine: string, call: string, kind: Kind, version?: number): Method {
-  const path = `machines/${machine}/${encodeURIComponent(call)}${version === undefined ? "" : `?version=${version}`}`;
+export function methodOf(
+  settings: Settings,
+  machine: string,
+  call: string,
+  kind: Kind,
+  version?: number,
+  subject?: string,
+): Method {
+  const parameters = [
+    version !== undefined && `version=${version}`,
+    subject && `subject=${encodeURIComponent(subject)}`,
+  ];
+  const search = parameters.filter(Boolean).join("&");
+  const path = `machines/${machine}/${encodeURIComponent(call)}${search && `?${search}`}`;
   return (input, options) => post(settings, `${machine}.${call}`, path, kind, input, options);
 }
 

@@ -5,7 +5,7 @@
 
 import type { Caller } from "../../kernel/client/connect.ts";
 import type { ClusterAddresses } from "../../kernel/client/connection/cluster-list.ts";
-import type { CallOptions, LiveOptions } from "../../kernel/client/contract.ts";
+import type { CallOptions, CommandOptions, LiveOptions } from "../../kernel/client/contract.ts";
 import type { ClientCredential } from "../../kernel/client/options.ts";
 import type { AnyCommand, AnyMachine, AnyQuery, InputOf, OutputOf } from "../../kernel/machine/definition.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
@@ -91,12 +91,13 @@ export interface EdgeLocks {
 }
 
 /** A method for each of these commands or queries. */
-export type EdgeCallers<Calls extends Readonly<Record<string, AnyCommand | AnyQuery>>> = {
-  readonly [Name in keyof Calls]: Caller<InputOf<Calls[Name]>, CallOptions, OutputOf<Calls[Name]>>;
+export type EdgeCallers<Calls extends Readonly<Record<string, AnyCommand | AnyQuery>>, Options = CallOptions> = {
+  readonly [Name in keyof Calls]: Caller<InputOf<Calls[Name]>, Options, OutputOf<Calls[Name]>>;
 };
 
 /** The commands and queries of a machine, as the edge client calls them. */
-export type EdgeCalls<Of extends AnyMachine> = EdgeCallers<Of["commands"]> & EdgeCallers<Of["queries"]>;
+export type EdgeCalls<Of extends AnyMachine> = EdgeCallers<Of["commands"], Omit<CommandOptions, "session">> &
+  EdgeCallers<Of["queries"], Omit<CommandOptions, "session">>;
 
 /** The calls of the key-value store. */
 export type EdgeKv = EdgeCallers<KvCommands> & EdgeCallers<KvQueries>;

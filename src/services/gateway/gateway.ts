@@ -42,7 +42,8 @@ export class Gateway implements Executor {
     if (!isGatewayCall(call) || call.version !== 1 || !v.is(this.#schemas.query, call.input))
       return this.#inner.query(call, request);
     const { body, readable } = call.input;
-    return this.#inner.query(tryDecodeCall(body), readable ? { ...request, scope: () => readable } : request);
+    const asker = readable ? { ...request.asker, scope: () => readable } : request.asker;
+    return this.#inner.query(tryDecodeCall(body), { ...request, asker });
   }
 
   /** A node checks its caller's rights itself, and then sends the gateway call as an administrator. */

@@ -4,17 +4,19 @@
  * @module
  */
 
-import { expiredText, type Principal } from "../../../kernel/auth/credentials.ts";
+import { expiredText, type Principal, subjectOf } from "../../../kernel/auth/credentials.ts";
 import {
   forbiddenText,
   invalidInputText,
   missingRight,
+  namedSubjectText,
   quoted,
   type Right,
   readScope,
 } from "../../../kernel/auth/rights.ts";
-import type { ClientCore, CommandOptions } from "../../../kernel/client/contract.ts";
+import { type ClientCore, type CommandOptions, FORWARDED_FOR } from "../../../kernel/client/contract.ts";
 import type { CallKind } from "../../../kernel/machine/access.ts";
+import { isBuiltIn } from "../../../kernel/machine/built-in.ts";
 import type { AnyMachine } from "../../../kernel/machine/definition.ts";
 import { covers, EVERY_NAME, type NamePattern } from "../../../kernel/protocol/access.ts";
 import { type Call, encodeCall } from "../../../kernel/protocol/calls.ts";
@@ -22,7 +24,8 @@ import { encodeValue } from "../../../kernel/protocol/codec/values.ts";
 import type { Timer } from "../../../kernel/protocol/environment.ts";
 import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { HttpRequest } from "../../../kernel/protocol/http.ts";
-import { SYSTEM_MACHINE } from "../../../kernel/protocol/machine-versions.ts";
+import { hasFeature, SYSTEM_MACHINE } from "../../../kernel/protocol/machine-versions.ts";
+import { isSubject, MAX_SUBJECT_LENGTH } from "../../../kernel/protocol/subject.ts";
 import type { HttpNode } from "../../../kernel/replica/monitor.ts";
 import { errorOf as commitErrorOf } from "../../../services/commit/calls.ts";
 import {
@@ -50,6 +53,8 @@ export class ApiCaller {
   readonly #principal: Principal | undefined;
   /** The request counts against `maxClients` until every `hold` has been released. */
   readonly #release: () => void;
+  /** The parameter `subject`. */
+  #namedSubject: string | undefined;
   #holders = 0;
   #reservedBytes = 0;
   /** The batch has read and counted it. */
@@ -96,6 +101,31 @@ export class ApiCaller {
 
   get subject(): string {
     return this.#principal?.subject ?? "";
+  }
+
+  /** Makes the request's calls for this subject. @throws {ViewstampError} `Forbidden`, `InvalidInput` */
+  actFor(subject: string): void {
+    if (!this.#hasEveryRight) {
+      this.node.refused("FORBIDDEN");
+      throw new ViewstampError("Forbidden", namedSubjectText(this.subject));
+    }
+    if (!isSubject(subject)) throw invalidInput(`subject must have 1 to ${MAX_SUBJECT_LENGTH} characters`);
+    this.#namedSubject = subject;
+  }
+
+  get #hasEveryRight(): boolean {
+    return this.#principal?.rights.includes("admin") ?? true;
+  }
+
+  /**
+   * The options that tell the primary whose call this is. Before the switch the primary may run a release that would
+   * refuse the call for them, and no handler can read a subject.
+   */
+  #forwarding({ machine }: Pick<Call, "machine">): object | undefined {
+    const definition = this.node.machines.find(({ name }) => name === machine);
+    if (definition === undefined || isBuiltIn(definition)) return undefined;
+    if (!hasFeature(this.node.local.versions(), "subjects")) return undefined;
+    return { [FORWARDED_FOR]: this.#namedSubject ?? (subjectOf(this.#principal) || undefined) };
   }
 
   /** Keeps the request counted among the node's clients. The returned function must be called exactly once. */
@@ -219,8 +249,8 @@ export class ApiCaller {
     return this.#outcome(
       call,
       isPlain
-        ? this.core.ask(call.machine, call.name, call.input)
-        : this.core.ask(SYSTEM_MACHINE, GATEWAY_CALL, { body, readable }),
+        ? this.core.ask(call.machine, call.name, call.input, this.#forwarding(call))
+        : this.core.ask(SYSTEM_MACHINE, GATEWAY_CALL, { body, readable }, this.#forwarding(call)),
     );
   }
 
@@ -236,7 +266,7 @@ export class ApiCaller {
     if (!ignoresSession || call.version !== 1 || origin.key !== undefined)
       return this.#sendCall(call, { type: "call", ...origin, body });
     this.hasSentCommand = true;
-    return this.#outcome(call, this.core.execute(call.machine, call.name, call.input));
+    return this.#outcome(call, this.core.execute(call.machine, call.name, call.input, this.#forwarding(call)));
   }
 
   /** Runs a command with another input, under the idempotency key of the command as it was given. */
@@ -277,9 +307,11 @@ export class ApiCaller {
     const budget = await this.upstream.answerBudget.fieldsFor(request);
     // A header cannot contain a line break, so no caller can choose the key of a later step.
     const stepName = step === 0 ? name : `${this.#digestOf(name)}\n${step}`;
+    const named = this.#namedSubject;
+    const fingerprint = this.#digestOf(named === undefined ? meaning : { subject: named, meaning });
     return {
       subject,
-      key: { name: stepName, fingerprint: this.#digestOf(meaning), ttlMs: ttlMs ?? KEY_TTL_MS, ...budget },
+      key: { name: stepName, fingerprint, ttlMs: ttlMs ?? KEY_TTL_MS, ...budget },
     };
   }
 
@@ -295,7 +327,8 @@ export class ApiCaller {
     options?: CommandOptions,
   ): Promise<unknown> {
     this.hasSentCommand = true;
-    const reply = await this.#outcome(about, this.core.execute(SYSTEM_MACHINE, GATEWAY_CALL, command, options));
+    const sent = { ...options, ...this.#forwarding(about) };
+    const reply = await this.#outcome(about, this.core.execute(SYSTEM_MACHINE, GATEWAY_CALL, command, sent));
     this.hasStoredAnswer ||= command.key?.budgetBytes !== undefined;
     return reply;
   }
@@ -306,8 +339,7 @@ export class ApiCaller {
     } catch (error) {
       const isCommit = machine === SYSTEM_MACHINE;
       // The node calls as an administrator, so the primary may have named a queue that this caller may not read.
-      if (error instanceof ViewstampError && this.#principal?.rights.includes("admin") === false)
-        error.message = withoutQueue(error.message);
+      if (error instanceof ViewstampError && !this.#hasEveryRight) error.message = withoutQueue(error.message);
       if (error instanceof ViewstampError) throw reworded(error, isCommit ? name : `${machine}.${name}`);
       if (!(error instanceof MachineError)) throw error;
       throw (

@@ -23,7 +23,8 @@ const TAKE_LARGE_VALUES = ["add", "addMany", "send"];
 
 export async function callMachine(caller: ApiCaller, rest: string): Promise<HttpReply> {
   const [machine = "", name = ""] = rest.split("/").map(percentDecoded);
-  const { version: named } = parametersOf(caller.request, ["version"]);
+  const { version: named, subject } = parametersOf(caller.request, ["version", "subject"]);
+  if (subject !== undefined) caller.actFor(subject);
   const version = wholeNumber("version", named, 1, Number.MAX_SAFE_INTEGER) ?? 1;
   const definition = caller.machine(machine);
   const kind = kindOf(definition, name);

@@ -2,9 +2,10 @@
  * Executes one machine's commands and queries, and encodes their replies.
  * @module
  */
+
 import { type Call, encodeAnswer, encodeReply, isOkReply } from "../../protocol/calls.ts";
 import { MachineError } from "../../protocol/errors.ts";
-import type { Applied, EntryContext, Exception } from "../../protocol/machine.ts";
+import type { Applied, Asker, EntryContext, Exception } from "../../protocol/machine.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import { queryContext } from "../access.ts";
@@ -19,6 +20,7 @@ import type { Outbox } from "../services.ts";
 import { Table } from "../table.ts";
 import type { MachineInstance } from "./instance.ts";
 import { beginRun, beginStep, endStep, handlersDate, openOutbox } from "./steps.ts";
+import { SubjectReader } from "./subject.ts";
 
 /** Replies are hashed, so this text and that of every other reply in this file is part of the format. */
 export const FAILED: Uint8Array = encodeReply({
@@ -41,6 +43,8 @@ export class Calls {
   readonly #machine: MachineInstance;
   /** The exception of the last command or query, if it threw one. */
   #thrown: Exception | undefined;
+  /** That of the last command or query. A built-in machine has none. */
+  #subject: SubjectReader | undefined;
 
   constructor(machine: MachineInstance) {
     this.#machine = machine;
@@ -55,6 +59,7 @@ export class Calls {
     if (machine.lacksDate(context.calendarOffset)) return { reply: NO_DATE, notices: [] };
     const step = beginStep(machine, context, session);
     const outbox = openOutbox(machine, "command");
+    this.#subject = machine.isUsers ? step.calledBy(new SubjectReader(machine.machines, context.subject)) : undefined;
     machine.tables?.begin();
     const run = beginRun(machine, context);
     const reply = this.#run(handler, name, input, step, run, context, outbox);
@@ -67,7 +72,7 @@ export class Calls {
   ask({ name, input, version }: Call, request: QueryRequest): Uint8Array {
     const machine = this.#machine;
     const { parts, maxReplyBytes } = machine;
-    const { now, scope, onThrown, onTimeRead } = request;
+    const { now, asker, onThrown, onTimeRead } = request;
     if (version > parts.version) return tooNew(parts, version);
     const handler = handlerOf(parts, "queries", name, machine.step.hasLevel);
     if (handler === undefined) return unknownCall("query", parts, name);
@@ -75,7 +80,14 @@ export class Calls {
       onTimeRead?.();
       return NO_DATE;
     }
-    const ctx = queryContext(now, scope?.(machine.name), onTimeRead, machine.dateAt(request));
+    const ctx = queryContext(
+      now,
+      asker?.scope?.(machine.name),
+      onTimeRead,
+      machine.dateAt(request),
+      asker?.onCallerRead,
+    );
+    this.#subject = machine.isUsers ? giveSubject(ctx, machine, asker) : undefined;
     const date = (): number => {
       onTimeRead?.();
       return handlersDate(request);
@@ -142,15 +154,15 @@ export class Calls {
           "a handler cannot return a Table; write `void table.set(…)`, or return its rows in an array",
         );
       const result = run === undefined ? value : run.encodable(value);
-      if (!isLogged) return this.#bounded(encodeAnswer(result));
-      let reply = this.#bounded(encodeReply({ type: "ok", value: result }));
+      let reply = this.#bounded(isLogged ? encodeReply({ type: "ok", value: result }) : encodeAnswer(result));
+      if (!isLogged || this.#subject?.refusal !== undefined) return this.#subject?.refusal ?? reply;
       if (context.replyCheck !== undefined && run !== undefined) reply = context.replyCheck.checked(reply);
       if (run !== undefined && isOkReply(reply)) run.commit(context);
       return reply;
     } catch (error) {
       // A refusal's data may hold proxies, so it is encoded before their changes are discarded.
       run?.leave();
-      return this.#refusal(name, error, context?.viewstamp);
+      return this.#subject?.refusal ?? this.#refusal(name, error, context?.viewstamp);
     } finally {
       run?.end();
     }
@@ -176,6 +188,17 @@ export class Calls {
     const text = `the reply has more than ${maxReplyBytes} bytes`;
     return encodeReply({ type: "failed", code: "MachineFailed", text });
   }
+}
+
+/** The field is not enumerable, so that logging or copying the context does not read it. */
+function giveSubject(ctx: object, { machines }: MachineInstance, asker: Asker | undefined): SubjectReader {
+  const subject = new SubjectReader(machines, asker?.subject);
+  const get = (): string | undefined => {
+    asker?.onCallerRead?.();
+    return subject.read();
+  };
+  Object.defineProperty(ctx, "subject", { get });
+  return subject;
 }
 
 function tooNew({ name, version: running }: Parts, version: number): Uint8Array {

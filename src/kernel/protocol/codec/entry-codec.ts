@@ -23,8 +23,11 @@ const scratch = new Writer(4096);
 /** Entries leave the log in order, so those that share a buffer are freed together. */
 const pool = new BytePool();
 
-/** Encodes an entry. The body is copied into `bytes`, so the entry does not keep the client's frame alive. */
-export function makeEntry(fields: EntryFields): Entry {
+/**
+ * Encodes an entry, whose body begins with `prefix`. The body is copied into `bytes`, so the entry does not keep the
+ * client's frame alive.
+ */
+export function makeEntry(fields: EntryFields, prefix?: Uint8Array): Entry {
   const { kind, vid, seqno, time, session, number, acknowledgedThrough } = fields;
   const fault = faultOf(fields);
   if (fault !== undefined) assert(false, `an entry ${vid}.${seqno} is made with ${fault}`);
@@ -37,11 +40,13 @@ export function makeEntry(fields: EntryFields): Entry {
   scratch.varuint(session.seqno);
   scratch.varuint(number);
   scratch.varuint(acknowledgedThrough);
-  scratch.varuint(fields.body.length);
+  scratch.varuint((prefix?.length ?? 0) + fields.body.length);
+  const bodyStart = scratch.length;
+  if (prefix !== undefined) scratch.bytes(prefix);
   const bytes = pool.take(scratch.length + fields.body.length);
   scratch.copyTo(bytes);
   bytes.set(fields.body, scratch.length);
-  const body = bytes.subarray(scratch.length);
+  const body = bytes.subarray(bodyStart);
   return { kind, vid, seqno, time, session, number, acknowledgedThrough, body, bytes };
 }
 

@@ -3,8 +3,15 @@
  * decided during execution, and replicas with different settings still agree (docs/operations/security.md).
  * @module
  */
-import { expiredText, NO_CREDENTIAL, type Principal } from "../../auth/credentials.ts";
-import { forbiddenText, invalidInputText, missingRight, quoted, readScope } from "../../auth/rights.ts";
+import { expiredText, NO_CREDENTIAL, type Principal, subjectOf } from "../../auth/credentials.ts";
+import {
+  forbiddenText,
+  invalidInputText,
+  missingRight,
+  namedSubjectText,
+  quoted,
+  readScope,
+} from "../../auth/rights.ts";
 import type { Security } from "../../auth/security.ts";
 import { OwnedSessions } from "../../auth/sessions.ts";
 import type { CallAccess, ReadScope } from "../../protocol/access.ts";
@@ -87,6 +94,11 @@ export class ClientGuard {
     return this.#caller?.principal.subject;
   }
 
+  /** The subject of the calls that name none. */
+  get callSubject(): string | undefined {
+    return subjectOf(this.#caller?.principal);
+  }
+
   get isExpired(): boolean {
     const caller = this.#caller;
     return caller !== undefined && expiredText(caller.principal, this.#options.environment.wallNow()) !== undefined;
@@ -98,7 +110,7 @@ export class ClientGuard {
   }
 
   /** Why the message may not reach the core, or `undefined` if it may. */
-  check(message: ClientMessage): Refusal | undefined {
+  check(message: ClientMessage, namesSubject: boolean = false): Refusal | undefined {
     const { environment } = this.#options;
     const caller = this.#caller;
     if (caller === undefined) return this.#needsNoProof ? undefined : { code: "UNAUTHORIZED", text: NO_CREDENTIAL };
@@ -108,6 +120,7 @@ export class ClientGuard {
     if (expired !== undefined) return { code: "UNAUTHORIZED", text: expired };
     const refusal = "session" in message ? this.#checkSession(caller, message) : undefined;
     if (refusal !== undefined || scope === undefined) return refusal;
+    if (namesSubject) return { code: "FORBIDDEN", text: namedSubjectText(principal.subject) };
     const access = this.#accessOf(message);
     const missing = missingRight(principal.rights, access.needs);
     if (missing === undefined) return undefined;

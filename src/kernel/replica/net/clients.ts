@@ -23,6 +23,7 @@ import type { Hello, Rejection } from "../../protocol/hello.ts";
 import { readableStatus } from "../../protocol/memory-uses.ts";
 import { VERSION } from "../../protocol/release.ts";
 import { type SessionId, sessionIdOf } from "../../protocol/session.ts";
+import { unwrapCall } from "../../protocol/subject.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import type { CoreEvent } from "../../rsm/events.ts";
@@ -334,13 +335,18 @@ class Client implements Endpoint, Sink<ServerMessage> {
     if (message.type === "authenticate")
       return guard === undefined ? this.#ignoreCredential(message.xid) : guard.authenticate(message);
     if (message.type === "ping") this.#revokeIfExpired();
-    const refusal = message.type === "unsubscribe" ? undefined : (this.#checkLimits(message) ?? guard?.check(message));
+    const named = isCall(message) ? unwrapCall(message.body) : undefined;
+    const refusal =
+      message.type === "unsubscribe"
+        ? undefined
+        : (this.#checkLimits(message) ?? guard?.check(message, named !== undefined));
     if (refusal !== undefined) return this.#refuse(message, refusal);
     if (message.type === "keepAlive") this.session = message.session;
     const scope = guard?.scope;
     if (message.type === "open" && this.#isUrgent && scope === undefined) message = { ...message, isUrgent: true };
-    const checked =
-      scope !== undefined && (message.type === "request" || isRead(message)) ? { ...message, scope } : message;
+    const subject = guard?.callSubject;
+    const hasCaller = scope !== undefined || subject !== undefined || named !== undefined;
+    const checked = hasCaller && isCall(message) ? { ...message, scope, subject, ...named } : message;
     if (checked.type === "request" || checked.type === "end")
       return this.#options.intake.offer(this.number, checked) ? undefined : this.#refuse(message, TOO_MANY_WAITING);
     this.#subscriptions.passed(message);
@@ -387,7 +393,11 @@ class Client implements Endpoint, Sink<ServerMessage> {
 }
 
 function bodyBytesOf(message: ClientMessage): number {
-  return message.type === "request" || isRead(message) ? message.body.length : 0;
+  return isCall(message) ? message.body.length : 0;
+}
+
+function isCall(message: ClientMessage): message is Extract<ClientMessage, { readonly body: Uint8Array }> {
+  return message.type === "request" || isRead(message);
 }
 
 function isRead(message: ClientMessage): message is Extract<ClientMessage, { type: "query" | "subscribe" }> {

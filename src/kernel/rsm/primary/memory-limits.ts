@@ -11,6 +11,7 @@ import type { Entry } from "../../protocol/entry.ts";
 import type { Callee, MemoryUse } from "../../protocol/machine-memory.ts";
 import { isReadable } from "../../protocol/memory-uses.ts";
 import type { Admitter, Demand, Usage } from "../../protocol/quota.ts";
+import { loggedCall } from "../../protocol/subject.ts";
 import { OWN_SHARE } from "../../quota/usage.ts";
 import { Queue } from "../../util/queue.ts";
 import type { Uses } from "../components.ts";
@@ -104,16 +105,17 @@ export class MemoryLimits {
     if (entry.kind !== "command") return;
     live.lastCommandAt = entry.seqno;
     const { options, state, meter } = this.#node;
-    const callee = state.machine.memory.calleeOf(entry.body);
+    const { body } = loggedCall(entry.body);
+    const callee = state.machine.memory.calleeOf(body);
     if (callee?.isCounted !== true) live.lastUncountedAt = entry.seqno;
     const budget = meter.budgetOf(callee);
-    const bytes = options.maxStateBytes === undefined ? 0 : state.machine.memory.expectedBytes(entry.body);
+    const bytes = options.maxStateBytes === undefined ? 0 : state.machine.memory.expectedBytes(body);
     this.#firstSeqno ??= entry.seqno;
     this.#inputs.push({ callee, inputBytes: bytes, budget });
     this.#pending.commands++;
     this.#pending.bytes += bytes + budget;
     if (admission === UNLIMITED) return;
-    this.#admitter.appended(admission, entry.body.length);
+    this.#admitter.appended(admission, body.length);
     this.#unmeasuredOf(admission).add(entry.seqno, bytes);
   }
 

@@ -4,15 +4,18 @@
  * silent sessions.
  * @module
  */
+
 import type { ClientMessage, Query, Request, Subscribe } from "../../protocol/client-messages.ts";
-import { makeEntry } from "../../protocol/codec/entry-codec.ts";
+import { type EntryFields, makeEntry } from "../../protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Entry, EntryKind } from "../../protocol/entry.ts";
 import { assert } from "../../protocol/errors.ts";
 import type { Gauge, Notice } from "../../protocol/machine.ts";
+import { hasFeature } from "../../protocol/machine-versions.ts";
 import type { Confirmed } from "../../protocol/messages.ts";
 import { parseSessionId } from "../../protocol/session.ts";
+import { subjectPrefix } from "../../protocol/subject.ts";
 import { type Identity, ORIGIN, type Viewstamp } from "../../protocol/view.ts";
 import type { ClockPoll } from "../calendar/clock-poll.ts";
 import type { Uses } from "../components.ts";
@@ -73,6 +76,7 @@ export class Serving {
   /** Appended requests cannot commit for now, and their clients have been notified of that. */
   #isBlocked = false;
   #isSealed = false;
+  #hasSubjects = false;
   /** Set during a long replay, in which the primary confirms keep-alives and nothing else. */
   #inherited: InheritedSessions | undefined;
 
@@ -233,6 +237,7 @@ export class Serving {
     const { state, options } = this.#node;
     if (!this.acceptsRequests) return NOT_ACCEPTING;
     if (!message.skip && this.#awaitsUpgrade(message.body)) return AWAITS_UPGRADE;
+    if (message.subject !== undefined && this.#switchesToSubjects) return AWAITS_UPGRADE;
     // The limits are checked before the request's number, so that a pipeline of commands fails in one round trip.
     const verdict = this.#limits.check(live, message);
     if (isRefusal(verdict)) return verdict;
@@ -248,6 +253,16 @@ export class Serving {
     if (retained < options.maxSessionReplies) return verdict;
     const text = `the session has ${retained} unacknowledged requests (maxSessionReplies is ${options.maxSessionReplies})`;
     return { code: "OVERLOADED", text };
+  }
+
+  /** Whether the switch is executed. One that is only appended may still fail, and older releases may then join. */
+  get #logsSubjects(): boolean {
+    return (this.#hasSubjects ||= hasFeature(this.#node.state.versions, "subjects"));
+  }
+
+  /** A command that is appended now would be executed after the switch, and so must not lack its subject. */
+  get #switchesToSubjects(): boolean {
+    return !this.#logsSubjects && this.#node.versions.hasFeatureAt(this.#node.log.end, "subjects");
   }
 
   #awaitsUpgrade(body: Uint8Array): boolean {
@@ -305,8 +320,8 @@ export class Serving {
     return refusal;
   }
 
-  #onQuery(client: number, { xid, body, scope }: Query): undefined {
-    this.#confirmation.add({ kind: "query", client, xid, body, scope });
+  #onQuery(client: number, { xid, body, scope, subject }: Query): undefined {
+    this.#confirmation.add({ kind: "query", client, xid, body, scope, subject });
   }
 
   /** An export of the state begins at the point where a linearizable query would be answered. */
@@ -558,7 +573,8 @@ export class Serving {
 
   #appendEntry(kind: EntryKind, body: Uint8Array, now: number, session: Viewstamp = ORIGIN, request?: Request): Entry {
     this.timeEntries.logPause(now);
-    const entry = makeEntry({
+    const subject = kind === "command" ? request?.subject : undefined;
+    const fields: EntryFields = {
       kind,
       vid: this.#leadership.view.vid,
       seqno: this.#node.log.end + 1,
@@ -567,7 +583,8 @@ export class Serving {
       number: request?.number ?? 0,
       acknowledgedThrough: request?.acknowledgedThrough ?? 0,
       body,
-    });
+    };
+    const entry = makeEntry(fields, subject !== undefined && this.#logsSubjects ? subjectPrefix(subject) : undefined);
     this.#pendingBytes += entry.bytes.length;
     this.#leadership.append(entry, now);
     return entry;

@@ -28,13 +28,13 @@ export class LocalReads {
     this.#backlog = new ReadBacklog(node.options);
   }
 
-  asked(client: number, { xid, body, scope }: Query): void {
+  asked(client: number, { xid, body, scope, subject }: Query): void {
     const { output, config } = this.#node;
     if (!this.#backlog.hasCapacity(client, body.length))
       return output.decline(client, xid, "OVERLOADED", this.#backlog.refusal);
     if (config.view === undefined) return output.decline(client, xid, "BUSY", "this node has not joined a cluster yet");
     if (this.#awaitsUpgrade(body)) return output.decline(client, xid, "BUSY", UPGRADING);
-    this.#waiting.push({ client, xid, body, scope });
+    this.#waiting.push({ client, xid, body, scope, subject });
     this.#backlog.add(client, body.length);
     this.#node.scheduler.requestContinue();
   }

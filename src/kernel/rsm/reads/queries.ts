@@ -2,8 +2,7 @@
  * Code that linearizable and local reads share: the bound on waiting reads, and sending an answer.
  * @module
  */
-import type { ReadScope } from "../../protocol/access.ts";
-import type { Exception } from "../../protocol/machine.ts";
+import type { Asker, Exception } from "../../protocol/machine.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Uses } from "../components.ts";
 
@@ -12,18 +11,17 @@ type Dependencies = Uses<"slowQueries">;
 /** Large enough for a query with a key or lock name of the greatest length. */
 const SMALL_QUERY_BYTES = 16 * 1024;
 
-export interface PendingQuery {
+export interface PendingQuery extends Asker {
   readonly client: number;
   readonly xid: number;
   readonly body: Uint8Array;
-  readonly scope?: ReadScope | undefined;
 }
 
 /** Runs the query at replicated time `time` and sends the answer. Returns the bytes of query and answer together. */
 export function answerQuery({ slowQueries, output }: Dependencies, query: PendingQuery, time: number): number {
-  const { client, xid, scope } = query;
+  const { client, xid } = query;
   const onThrown = (thrown: Exception): void => output.answer(client, { type: "thrown", ...thrown });
-  const body = slowQueries.run(query.body, time, scope, onThrown);
+  const body = slowQueries.run(query.body, time, query, onThrown);
   output.answer(client, { type: "answer", xid, body });
   return query.body.length + body.length;
 }

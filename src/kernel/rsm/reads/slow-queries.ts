@@ -54,14 +54,14 @@ export class SlowQueries {
   }
 
   /** Runs a query or refuses it. The refusal is an ordinary answer, so it reaches clients of every kind and release. */
-  readonly run: ReplicatedState["query"] = (body, time, scope, onThrown, onTimeRead) => {
+  readonly run: ReplicatedState["query"] = (body, time, asker, onThrown, onTimeRead) => {
     const { state, options, scheduler } = this.#node;
     const suspect = this.#suspects.size === 0 ? undefined : this.#suspects.get(fingerprintOf(body));
     const streak = this.#streaks.size === 0 ? NONE : this.#streakOf(handlerOf(body));
     const refusal = refusalOf(suspect, streak, this.#now);
     if (refusal !== undefined) return refusal;
     const before = scheduler.handlerTime.spentMs;
-    const answer = state.query(body, time, scope, onThrown, onTimeRead);
+    const answer = state.query(body, time, asker, onThrown, onTimeRead);
     const ms = Math.round(scheduler.handlerTime.spentMs - before);
     const isSuspected = suspect !== undefined || streak.length > 0;
     // The peers may have heard nothing for one heartbeat when the query began.

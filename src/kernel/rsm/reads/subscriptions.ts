@@ -43,6 +43,7 @@ export interface Subscriber {
   readonly known: string;
   readonly body: Uint8Array;
   readonly scope: ReadScope | undefined;
+  readonly subject: string | undefined;
   /** Set while the subscriber is in this group's `unchecked` or `held`. */
   group: Group | undefined;
 }
@@ -52,11 +53,12 @@ interface Result {
   readonly thrown: Exception | undefined;
 }
 
-/** The subscribers of one query with the same rights. It exists while it has subscribers or a recent result. */
+/** The subscribers of one query with the same rights and subject. It exists while it has subscribers or a recent result. */
 interface Group extends Tracked {
   readonly key: string;
   readonly body: Uint8Array;
   readonly scope: ReadScope | undefined;
+  readonly subject: string | undefined;
   /** Subscribers that wait for the next run. The group is due while there are any. */
   readonly unchecked: Set<Subscriber>;
   /** Subscribers whose `known` is `fingerprint`. */
@@ -118,10 +120,10 @@ export class Subscriptions {
   }
 
   /** Registers a subscriber. It takes part once it is `confirmed`. */
-  add(client: number, { xid, known, body, scope }: Subscribe): Subscriber {
+  add(client: number, { xid, known, body, scope, subject }: Subscribe): Subscriber {
     this.withdraw(client, xid);
     // A copy, because the body is a view that would keep its whole frame alive.
-    const subscriber: Subscriber = { client, xid, known, body: new Uint8Array(body), scope, group: undefined };
+    const subscriber: Subscriber = { client, xid, known, body: new Uint8Array(body), scope, subject, group: undefined };
     this.#byClient.getOrInsertComputed(client, () => new Map()).set(xid, subscriber);
     this.#size++;
     this.#bytes += body.length;
@@ -212,11 +214,11 @@ export class Subscriptions {
     return this.#byClient.get(subscriber.client)?.get(subscriber.xid) === subscriber;
   }
 
-  #groupOf({ body, scope }: Subscriber): Group {
+  #groupOf({ body, scope, subject }: Subscriber): Group {
     // Bytes that are not a call belong to no machine. Their result is an error.
     const machine = calleeOf(body)?.machine ?? "";
-    // The exact bytes and rights, never a hash: a collision would show one caller's result to another.
-    const key = `${JSON.stringify(scope?.(machine) ?? null)}${textOf(body)}`;
+    // The exact bytes, rights and subject, never a hash: a collision would show one caller's result to another.
+    const key = `${JSON.stringify([scope?.(machine), subject])}${textOf(body)}`;
     const found = this.#groups.get(key);
     if (found !== undefined) return found;
     const { needs, reads } = this.#node.state.machine.access("query", body);
@@ -229,6 +231,7 @@ export class Subscriptions {
       names,
       body,
       scope,
+      subject,
       ...subscribers,
       fingerprint: "",
       validAt: -1,
@@ -247,7 +250,7 @@ export class Subscriptions {
     let hasReadTime = false;
     const onThrown = (exception: Exception): void => void (thrown = exception);
     const onTimeRead = (): void => void (hasReadTime = true);
-    const body = this.#node.slowQueries.run(group.body, time, group.scope, onThrown, onTimeRead);
+    const body = this.#node.slowQueries.run(group.body, time, group, onThrown, onTimeRead);
     const result: Result = { body, thrown };
     const fingerprint = fingerprintOf(body);
     if (fingerprint === group.fingerprint) this.#staleness.wasted(group, body.length, now);

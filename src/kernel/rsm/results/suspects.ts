@@ -2,9 +2,11 @@
  * Names the log entry at which a replica has diverged (docs/internals/divergence.md#naming-the-command).
  * @module
  */
+
 import type { Entry } from "../../protocol/entry.ts";
 import type { MachineMemory } from "../../protocol/machine-memory.ts";
 import { type Divergence, type HashRun, MAX_SUSPECTS, type SeqnoRange } from "../../protocol/results.ts";
+import { loggedCall } from "../../protocol/subject.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
 
 export type Finding = Pick<Divergence, "suspects" | "firstSeqno">;
@@ -57,7 +59,7 @@ function hashAt({ from, hashes }: HashRun, seqno: number): number | undefined {
 }
 
 function suspectOf({ seqno, kind, body }: Entry, memory: MachineMemory): Suspect {
-  const callee = kind === "command" ? memory.calleeOf(body) : undefined;
+  const callee = kind === "command" ? memory.calleeOf(loggedCall(body).body) : undefined;
   if (callee !== undefined) return { name: callee.name, isLikely: !callee.isCounted };
   // The first entry hashes the whole state.
   return { name: seqno === 1 ? "init" : (HOOKS[kind] ?? `an entry of the kind "${kind}"`), isLikely: false };

@@ -15,6 +15,7 @@ import {
 } from "../../protocol/machine-memory.ts";
 import type { CoreOptions } from "../../protocol/options.ts";
 import type { Usage } from "../../protocol/quota.ts";
+import { loggedCall } from "../../protocol/subject.ts";
 import type { NodeId, View } from "../../protocol/view.ts";
 import { freeForWrites, usageOf } from "../../quota/usage.ts";
 import type { Slice } from "../scheduler.ts";
@@ -148,7 +149,7 @@ export class StateMeter {
     if (kind === "open" || kind === "skip") return;
     this.#changedAt = seqno;
     this.#usage = undefined;
-    const callee = kind === "command" ? this.#state.machine.memory.calleeOf(body) : undefined;
+    const callee = kind === "command" ? this.#state.machine.memory.calleeOf(loggedCall(body).body) : undefined;
     this.#unmeasured.add(callee, 1, body.length + ENTRY_BYTES);
     // The last measurement stays in use until the new one ends. Otherwise every upgrade would stop writes for a whole
     // measurement.

@@ -4,13 +4,13 @@
  * @module
  */
 
-import type { ReadScope } from "../../protocol/access.ts";
 import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { decodeValue } from "../../protocol/codec/values.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { assert, ViewstampError } from "../../protocol/errors.ts";
 import type {
   Applied,
+  Asker,
   CheckedRestoration,
   EntryContext,
   Exception,
@@ -22,6 +22,7 @@ import type {
 } from "../../protocol/machine.ts";
 import { cannotRun, canRun, hasFeature, isOlder, sameVersions, versionsText } from "../../protocol/machine-versions.ts";
 import type { SessionId } from "../../protocol/session.ts";
+import { loggedCall } from "../../protocol/subject.ts";
 import { downtimeBetween, type UptimeReading, type UptimeTick, uptimeBetween } from "../../protocol/uptime.ts";
 import { ORIGIN, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import { outageDespite, outageIn, type Setbacks, setbacksAfter } from "../calendar/outages.ts";
@@ -167,11 +168,11 @@ export class ReplicatedState {
   query(
     body: Uint8Array,
     time: number = this.#time,
-    scope?: ReadScope,
+    asker?: Asker,
     onThrown?: (thrown: Exception) => void,
     onTimeRead?: () => void,
   ): Uint8Array {
-    return this.#machine.query(body, time, scope, onThrown, onTimeRead, this.#calendarOffset, this.#guessedOffset);
+    return this.#machine.query(body, time, asker, onThrown, onTimeRead, this.#calendarOffset, this.#guessedOffset);
   }
 
   /** The current state as chunks. Later changes do not affect them. */
@@ -314,7 +315,12 @@ export class ReplicatedState {
   }
 
   #run(entry: Entry, session: SessionId, context: EntryContext): Applied {
-    return entry.kind === "skip" ? { reply: EMPTY, notices: [] } : this.#machine.apply(entry.body, session, context);
+    if (entry.kind === "skip") return { reply: EMPTY, notices: [] };
+    const { subject, body } = loggedCall(entry.body);
+    // No primary writes a subject before the switch, so such bytes are a client's own, and no call.
+    if (subject === undefined || !hasFeature(this.versions, "subjects"))
+      return this.#machine.apply(entry.body, session, context);
+    return this.#machine.apply(body, session, { ...context, subject });
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { type Call, decodeCall } from "../../protocol/calls.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
-import { featureLevel, SYSTEM_MACHINE, versionOf } from "../../protocol/machine-versions.ts";
+import { featureLevel, hasFeature, SYSTEM_MACHINE, versionOf } from "../../protocol/machine-versions.ts";
 import type { Uses } from "../components.ts";
 
 export const UPGRADING = "the cluster is upgrading to the machine version that this call needs";
@@ -27,7 +27,10 @@ export function awaitsUpgrade(
     const [from, to] = [versionOf(state.versions, call.machine), versionOf(coming, call.machine)];
     const isBuiltIn = versionOf(options.floorVersions ?? [], call.machine) > 0;
     // A program expects the migrated state once it has opened a single node, also in the calls that it has not changed.
-    const needed = config.view?.acceptors.length === 1 && !isBuiltIn ? Math.max(to, call.version) : call.version;
+    const expectsNewest = config.view?.acceptors.length === 1 && !isBuiltIn;
+    // Any call of a user's machine may read its subject.
+    if (expectsNewest && hasFeature(coming, "subjects") && !hasFeature(state.versions, "subjects")) return true;
+    const needed = expectsNewest ? Math.max(to, call.version) : call.version;
     return from < needed && needed <= to;
   });
 }

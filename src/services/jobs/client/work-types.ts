@@ -3,6 +3,7 @@
  * @module
  */
 
+import type { CommandOptions } from "../../../kernel/client/contract.ts";
 import type { TakenJob } from "../machine/calls.ts";
 import type { Commit, Committed, EndsHandler, UncheckedJob, WithResult } from "./commit-types.ts";
 import type { ChildOptions, QueueName, ResultOf } from "./types.ts";
@@ -178,7 +179,7 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
   /**
    * A step that runs a command of your machine, or of `kv`, in the log entry that records its reply. So the command
    * takes effect exactly once, whatever crashes. A refusal is the step's error. The worker's connection sends it, and
-   * needs the command's rights.
+   * needs the command's rights. `ctx.subject` is the worker's, unless a worker with every right passes `subject`.
    * @example
    * ```ts
    * const left = await job.call("charge", app.machines.ledger.charge, { customer, credits: 1 });
@@ -189,8 +190,8 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
     name: string,
     command: (input: Input) => Promise<Output>,
     ...rest: undefined extends Input
-      ? [input?: NoInfer<Input>, options?: StepOptions & UndoOptions<NoInfer<Output>>]
-      : [input: NoInfer<Input>, options?: StepOptions & UndoOptions<NoInfer<Output>>]
+      ? [input?: NoInfer<Input>, options?: StepOptions & Pick<CommandOptions, "subject"> & UndoOptions<NoInfer<Output>>]
+      : [input: NoInfer<Input>, options?: StepOptions & Pick<CommandOptions, "subject"> & UndoOptions<NoInfer<Output>>]
   ): Promise<Output>;
   /**
    * A step that publishes each value of `source` for `jobs.read`, and resolves to them all. A try that fails or is cut

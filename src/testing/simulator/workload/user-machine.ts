@@ -176,13 +176,18 @@ export class UserMachines {
    * Replicas in one process share any data that a machine keeps outside its state, so they may agree despite that bug.
    * But a query of an empty state must always give the same result, which exposes it.
    */
-  askEmptyState(what: () => string, query: Uint8Array, versions: ReplicatedMachine["versions"]): void {
+  askEmptyState(
+    what: () => string,
+    query: Uint8Array,
+    versions: ReplicatedMachine["versions"],
+    subject: string | undefined,
+  ): void {
     const result = this.run(what, () => {
       const { machine } = new Instance(this.#newest, () => {});
       machine.begin(versions);
-      return machine.query(query, 0, undefined, undefined, undefined, 0);
+      return machine.query(query, 0, { subject }, undefined, undefined, 0);
     });
-    const key = `${versionsText(versions)} ${query.join()}`;
+    const key = `${versionsText(versions)} ${query.join()} ${JSON.stringify(subject)}`;
     const before = this.#emptyStateResults.get(key) ?? result;
     this.#emptyStateResults.set(key, before);
     if (isEqual(result, before)) return;

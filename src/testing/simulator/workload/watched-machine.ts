@@ -108,14 +108,14 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
       return step("apply", session, context, () => nameOf("command", command), take);
     },
 
-    query(query, now, _scope, _onThrown, _onTimeRead, calendarOffset, guessedOffset) {
+    query(query, now, asker, _onThrown, _onTimeRead, calendarOffset, guessedOffset) {
       const ask = (machine: ReplicatedMachine): Uint8Array =>
-        machine.query(query, now, undefined, undefined, undefined, calendarOffset, guessedOffset);
+        machine.query(query, now, asker, undefined, undefined, calendarOffset, guessedOffset);
       const what = (): string => nameOf("query", query);
       const before = all.mayEncode ? all.encoded(instance) : undefined;
       const reply = all.run(what, () => ask(own));
       if (before !== undefined && !areEqual(before, all.encoded(instance))) all.changedByQuery(what(), node);
-      all.askEmptyState(what, query, own.versions);
+      all.askEmptyState(what, query, own.versions, asker?.subject);
       all.compareQuery(what, ask);
       return reply;
     },

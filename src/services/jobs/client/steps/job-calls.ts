@@ -4,8 +4,9 @@
  * @module
  */
 
-import { refusePromise } from "../../../../kernel/client/argument-checks.ts";
+import { checkSubject, refusePromise } from "../../../../kernel/client/argument-checks.ts";
 import { commandOf } from "../../../../kernel/client/commands.ts";
+import type { CommandOptions } from "../../../../kernel/client/contract.ts";
 import { checkInput } from "../../../../kernel/machine/input.ts";
 import { ViewstampError } from "../../../../kernel/protocol/errors.ts";
 import { checkNumber, checkOption, checkWhole } from "../../../../kernel/protocol/option-checks.ts";
@@ -74,12 +75,19 @@ export class JobCalls {
     });
   }
 
-  call(name: string, method: unknown, input: unknown, options: StepOptions & UndoOptions<never> = {}): Promise<never> {
+  call(
+    name: string,
+    method: unknown,
+    input: unknown,
+    options: StepOptions & UndoOptions<never> & Pick<CommandOptions, "subject"> = {},
+  ): Promise<never> {
     return named("call(name, command, input)", name, () => {
       const command = commandOf(method);
       checkOption(command !== undefined, "command", CALLABLE, method);
-      checkFields(options, CALL_OPTIONS, "call");
-      const run = (): unknown => encodedCommand(this.#attempt, command!, input);
+      checkFields(options, [...CALL_OPTIONS, "subject"], "call");
+      const { subject } = options;
+      checkSubject(subject);
+      const run = (): unknown => encodedCommand(this.#attempt, command!, input, subject);
       return this.#run.step(name, { ...this.#stepOf(run, options), isCommand: true });
     });
   }

@@ -21,10 +21,16 @@ import { harmless } from "../stray-rejections.ts";
 /** A command with a copy of its input. */
 export interface EncodedCommand extends Command {
   readonly body: Uint8Array;
+  readonly subject: string | undefined;
 }
 
 /** @throws {ViewstampError} `InvalidInput`, `WrongCluster` */
-export function encodedCommand({ owner }: AttemptControl, command: Command, input: unknown): EncodedCommand {
+export function encodedCommand(
+  { owner }: AttemptControl,
+  command: Command,
+  input: unknown,
+  subject: string | undefined,
+): EncodedCommand {
   const { core, machine, name } = command;
   const [own, other = own] = [owner.connection.core.clusterId, core.clusterId];
   if (own !== undefined && own !== other) {
@@ -34,7 +40,7 @@ export function encodedCommand({ owner }: AttemptControl, command: Command, inpu
   try {
     checkInput(machine, "command", name, input);
     const sent = versionedInput(machine as never, name, input);
-    return { ...command, body: encodeCall(machine.name, name, sent.input, sent.version).slice() };
+    return { ...command, subject, body: encodeCall(machine.name, name, sent.input, sent.version).slice() };
   } catch (error) {
     throw explained(error, "", input);
   }
@@ -61,11 +67,16 @@ export class PendingCommand {
     const { queue, id, token, from } = input;
     const { name, isNested, outer, undo } = input.records[0]!;
     const step: CallStep = { queue, id, token, from, maxBytes: batchBytes, name, isNested, outer, undo };
-    const sent = { step, body: this.#command.body };
+    const { body, subject } = this.#command;
+    const sent = { step, body };
     let page: JournalPage;
     flushAdds();
     try {
-      page = (await core.execute(SYSTEM_MACHINE, JOB_CALL, sent, { session, timeoutMs: Infinity })) as JournalPage;
+      page = (await core.execute(SYSTEM_MACHINE, JOB_CALL, sent, {
+        session,
+        subject,
+        timeoutMs: Infinity,
+      })) as JournalPage;
     } catch (error) {
       if (isTransient(error)) throw error;
       if (!(error instanceof MachineError && error.code === CALL_REFUSED))

@@ -1,0 +1,38 @@
+/**
+ * What `ctx.subject` gives in one command or query.
+ * @module
+ */
+import { encodeReply } from "../../protocol/calls.ts";
+import { ViewstampError } from "../../protocol/errors.ts";
+import { FEATURE_LEVELS } from "../../protocol/machine-versions.ts";
+import { UNKNOWN_SUBJECT } from "../../protocol/subject.ts";
+import type { Participants } from "../participants.ts";
+
+/** Replies are hashed, so these texts are part of the format. */
+const BEFORE_THE_SWITCH =
+  "ctx.subject needs feature level 8, to which the cluster has not switched yet; " +
+  "run `viewstamp status` to see what the switch waits for";
+const NOT_FORWARDED =
+  "ctx.subject needs feature level 8, which the node that forwarded this request has not reached yet; " +
+  "try again, or ask another node";
+
+export class SubjectReader {
+  /** Set once the handler has read a subject that is not known. It replaces the reply, even if the handler goes on. */
+  refusal: Uint8Array | undefined;
+  readonly #machines: Pick<Participants, "hasLevel">;
+  readonly #subject: string | undefined;
+
+  constructor(machines: Pick<Participants, "hasLevel">, subject: string | undefined) {
+    this.#machines = machines;
+    this.#subject = subject;
+  }
+
+  /** @throws {ViewstampError} `WrongMachine` if the subject is not known */
+  read(): string | undefined {
+    const hasSwitched = this.#machines.hasLevel(FEATURE_LEVELS.subjects);
+    if (hasSwitched && this.#subject !== UNKNOWN_SUBJECT) return this.#subject;
+    const text = hasSwitched ? NOT_FORWARDED : BEFORE_THE_SWITCH;
+    this.refusal = encodeReply({ type: "failed", code: "WrongMachine", text });
+    throw new ViewstampError("WrongMachine", text);
+  }
+}

@@ -1,0 +1,71 @@
+/**
+ * How a caller's subject travels to its handler (docs/internals/messages.md#the-subject). Both forms fit into the
+ * messages and entries of releases that know no subject.
+ * @module
+ */
+import { calleeOf, decodeCall, encodeCall } from "./calls.ts";
+import { Reader, Writer } from "./codec/bytes.ts";
+import { FEATURE_LEVELS, SYSTEM_MACHINE } from "./machine-versions.ts";
+
+export const MAX_SUBJECT_LENGTH = 256;
+
+/** Stands for the subject of a call that a node has forwarded without saying whose it is. */
+export const UNKNOWN_SUBJECT = "";
+
+export function isSubject(value: unknown): value is string {
+  return typeof value === "string" && value.length > 0 && value.length <= MAX_SUBJECT_LENGTH;
+}
+
+/** An encoded command or query, and the subject for which it runs. */
+export interface SubjectCall {
+  readonly subject: string | undefined;
+  readonly body: Uint8Array;
+}
+
+const WRAPPER = "as";
+
+/** What a client sends for a call that names its subject. An older release reads it as a call of a newer version. */
+export function wrapCall(subject: string | undefined, body: Uint8Array): Uint8Array {
+  return encodeCall(SYSTEM_MACHINE, WRAPPER, { subject, body }, FEATURE_LEVELS.subjects);
+}
+
+/** `undefined` for any other bytes than those of `wrapCall`. The caller must check the sender's rights. */
+export function unwrapCall(bytes: Uint8Array): SubjectCall | undefined {
+  const callee = calleeOf(bytes);
+  if (callee?.machine !== SYSTEM_MACHINE || callee.name !== WRAPPER) return undefined;
+  try {
+    const { input, version } = decodeCall(bytes);
+    const { subject, body } = Object(input);
+    const isValid = body instanceof Uint8Array && (subject === undefined || isSubject(subject));
+    return isValid && version === FEATURE_LEVELS.subjects ? { subject, body } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Begins the body of a `command` entry that has a subject. No value, and so no call, begins with this byte. */
+const SUBJECT_MARK = 0xde;
+
+/** Commands of one caller come in runs. */
+let lastPrefix: { readonly subject: string; readonly bytes: Uint8Array } | undefined;
+
+/** What the primary writes before the call in the body of a `command` entry. */
+export function subjectPrefix(subject: string): Uint8Array {
+  if (lastPrefix?.subject === subject) return lastPrefix.bytes;
+  const writer = new Writer(64);
+  writer.u8(SUBJECT_MARK);
+  writer.text(subject);
+  lastPrefix = { subject, bytes: writer.finish() };
+  return lastPrefix.bytes;
+}
+
+/** Splits the body of a `command` entry. Never use it on bytes that a client has sent. */
+export function loggedCall(body: Uint8Array): SubjectCall {
+  if (body[0] !== SUBJECT_MARK) return { subject: undefined, body };
+  try {
+    const reader = new Reader(body, 1);
+    return { subject: reader.text(), body: body.subarray(reader.offset) };
+  } catch {
+    return { subject: undefined, body };
+  }
+}
