@@ -10,7 +10,7 @@ import type { App, AppHooks } from "../../services/app/app.ts";
 import { type AppOptions, type DirectoryNode, makeApp } from "../setup/app-client.ts";
 import type { AppNode } from "../setup/open-options.ts";
 import type { NodeSettings, RunningNode, Takeover } from "./contract.ts";
-import { type Stop, waitForDrainingInstances } from "./leaving.ts";
+import { isBusy, type Stop, waitForDrainingInstances } from "./leaving.ts";
 import { offerOf } from "./offer.ts";
 import { processWide } from "./process-wide.ts";
 import { credentialsFrom, routesOf } from "./reach.ts";
@@ -46,6 +46,7 @@ export async function exclusiveHandle(setup: HandleSetup): Promise<Handle | unde
   const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && node.clusterId,
     fatalError: cluster === undefined ? node.stopped.then((error) => error && stoppedError(data, error)) : undefined,
+    isBusy: () => isBusy(node),
     stop: (graceMs, isSignalled) => release(share, settings, client, { graceMs, isSignalled }),
   });
   // A node that has failed stays in the handle, because programs read `node.stopped` to learn why.
@@ -80,6 +81,7 @@ export async function sharedHandle(setup: HandleSetup): Promise<Handle | undefin
   };
   const handle = await connectHandle(setup, cluster, client, {
     clusterId: cluster && address.clusterId,
+    isBusy: () => isBusy(sharing.node),
     stop: async (graceMs, isSignalled) =>
       release(await sharing.leave(), settings, client, { graceMs, isSignalled, isShared: true }),
   });

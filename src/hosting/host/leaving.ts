@@ -73,6 +73,18 @@ export async function waitForDrainingInstances(
   }
 }
 
+/** Whether the node has entries that it can execute without another node, or is too busy to say so. */
+export async function isBusy(node: Pick<RunningNode, "status"> | undefined): Promise<boolean> {
+  if (node === undefined) return false;
+  try {
+    const { applied, commit, viewstamp, acceptors } = await node.status();
+    // A single node needs only its disk to commit.
+    return applied < (acceptors.length === 1 ? viewstamp.seqno : commit);
+  } catch (error) {
+    return hasCode(error, "Timeout");
+  }
+}
+
 async function hasClients(node: Pick<RunningNode, "status">): Promise<boolean> {
   const status = await node.status().catch(() => undefined);
   return status?.gauges?.some(({ name, value }) => name === "clients" && value > 0) === true;

@@ -23,6 +23,8 @@ interface Wait {
 }
 
 export class AcceptedWrites implements WriteCounter {
+  /** Set if this process runs a node. The time for which that node is busy is no silence. Must not reject. */
+  isNodeBusy: (() => Promise<boolean>) | undefined;
   readonly #setup: WritesSetup;
   readonly #waits: Set<Wait> = new Set();
   #phase: "accepting" | "sending" | "closed" = "accepting";
@@ -32,6 +34,8 @@ export class AcceptedWrites implements WriteCounter {
   #open = 0;
   #silentMs = 0;
   #timer: Timer | undefined;
+  /** The last answer of `isNodeBusy` in this wait. A blocked node stays `asked`. */
+  #node: "unknown" | "asked" | "busy" | "idle" = "unknown";
 
   constructor(setup: WritesSetup) {
     this.#setup = setup;
@@ -99,6 +103,7 @@ export class AcceptedWrites implements WriteCounter {
     if (this.#waits.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;
+    if (this.#node !== "asked") this.#node = "unknown";
   }
 
   /** Reports the writes that are left. Their calls reject too, but a stopping program ignores `Closed`. */
@@ -114,12 +119,24 @@ export class AcceptedWrites implements WriteCounter {
   }
 
   get #isHopeless(): boolean {
-    return this.#phase === "closed" || this.#silentMs >= this.#setup.silenceMs || this.#setup.isCutOff();
+    if (this.#phase === "closed" || this.#silentMs >= this.#setup.silenceMs) return true;
+    // A busy node answers no dial either.
+    return (this.isNodeBusy === undefined || this.#node === "idle") && this.#setup.isCutOff();
   }
 
   readonly #tick = (): void => {
-    this.#silentMs += TICK_MS;
+    if (this.isNodeBusy === undefined) this.#silentMs += TICK_MS;
+    else if (this.#node !== "asked") {
+      this.#node = "asked";
+      void this.isNodeBusy().then(this.#nodeAnswered);
+    }
     this.#timer = this.#setup.timers.setTimer(TICK_MS, this.#tick);
+    this.check();
+  };
+
+  readonly #nodeAnswered = (isBusy: boolean): void => {
+    this.#node = this.#waits.size === 0 ? "unknown" : isBusy ? "busy" : "idle";
+    if (this.#node === "idle") this.#silentMs += TICK_MS;
     this.check();
   };
 }

@@ -87,6 +87,8 @@ export interface App<
 export interface OwnNode {
   /** Called after the session has ended. `isSignalled` means that other instances may be about to stop too. */
   stop(remainingGraceMs: number, isSignalled?: boolean): Promise<void>;
+  /** Whether the node has work that it can finish without other nodes. A blocked node answers late. Never rejects. */
+  readonly isBusy?: (() => Promise<boolean>) | undefined;
 }
 
 export interface AppHooks extends Pick<JobClientSetup, "onWork"> {
@@ -132,6 +134,7 @@ export function appOn(core: ClientCore, setup: AppSetup): App {
   const { machines, lockOptions, node, defaultGraceMs, onWork, shutdown = new AppShutdown(core.environment) } = setup;
   const locks = new ClusterLocks(core, lockOptions, shutdown);
   const jobs = new JobClient(core, commit, { ...setup.jobOptions, close: stayOpen, onWork, shutdown });
+  if (core.writes !== undefined) core.writes.isNodeBusy = node?.isBusy;
   // Libraries close the clients that they are given.
   locks.close = stayOpen;
   jobs.close = stayOpenAndWarn();

@@ -7,7 +7,10 @@ export const counter = defineMachine({
   name: "counter",
   version: 1,
   init: () => ({ count: 0 }),
-  commands: { add: command(v.number(), (state, by) => (state.count += by)) },
+  commands: {
+    add: command(v.number(), (state, by) => (state.count += by)),
+    block: command(v.number(), (_, ms) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)),
+  },
   queries: {
     isInMainThread: query(v.undefined(), () => isMainThread),
     endThread: query(v.picklist(["exit", "throw"]), (_, how) => {

@@ -34,6 +34,24 @@ test("the nodes of an application that blocks commit a write in the same view, a
   });
 });
 
+test("close sends its writes although its node is blocked for longer than closeMs", async () => {
+  const data = newDirectory();
+  const app = await opened({ data, ...own, closeMs: 200 });
+  const blocked = app.machines.counter.block(1000);
+  const added = app.jobs.addMany("q", Array(3000).fill({ data: 0 }));
+  await Promise.all([blocked, added, app.close({ graceMs: HANG_MS })]);
+  assert.is((await (await opened({ data, ...own })).jobs.counts("q")).waiting, 3000);
+});
+
+test("close gives its writes up if its node has no majority", async () => {
+  const cluster = await clusterOf("a", "b");
+  const [app, other] = await Promise.all(["a", "b"].map((id) => opened({ cluster, id, data: newDirectory() })));
+  await app.kv.put({ key: "k", value: "" });
+  await other.close({ graceMs: 0 });
+  const put = rejection(app.kv.put({ key: "k", value: "" }, { timeoutMs: HANG_MS }), "Closed");
+  await Promise.all([put, app.close({ graceMs: 2 * HANG_MS })]);
+});
+
 test("nodes in threads speak TLS, and take a renewed certificate without a restart", async () => {
   const [first, second] = [authority(), authority()];
   const cluster = await clusterOf("a", "b");

@@ -35,11 +35,25 @@ const WRITES = {
   messages: ({ channels }) => Promise.all(times(3, () => channels.publish("news", LARGE))),
 };
 
+/** Node "a" as a node of the handle's own process. While it is blocked, it answers nothing. */
+function ownNode(stage) {
+  let unblocked: Promise<unknown> = Promise.resolve();
+  return {
+    stop: async () => {},
+    isBusy: () => unblocked.then(() => false),
+    block(ms: number) {
+      stage.pause("a");
+      unblocked = stage.sleep(ms).then(() => stage.resume("a"));
+    },
+  };
+}
+
 for (let seed = 1; seed <= SEEDS; seed++)
   test(`the writes of seed ${seed} are stored before the lock passes on`, async () => {
     const random = new Random(seed);
     const stage = startStage(seed);
-    const { app, signal } = instanceOn(stage, { cache: false });
+    const node = ownNode(stage);
+    const { app, signal } = instanceOn(stage, { cache: false, node });
     const other = instanceOn(stage).app;
     const writer = { app, channels: createChannels(app.kv) };
     const drainLocks = ["finish", "abort", "release"][seed % 3];
@@ -51,11 +65,13 @@ for (let seed = 1; seed <= SEEDS; seed++)
     const next = holder && other.locks.request("a", () => (endsAtHandover = ends()));
     await stage.passes(100);
 
+    const busyMs = random.fork("busy").pick([0, 0, 700, 1500, 2500]);
+    if (busyMs > 0) node.block(busyMs);
     const kinds = times(random.integer(1, 6), () => random.pick(Object.keys(WRITES)));
     const outcomes = kinds.map((kind, n) => watch(WRITES[kind](writer, `write ${n}`)));
     const ends = () => outcomes.map(({ state, error }, n) => `${kinds[n]}: ${error?.message ?? state}`);
     if (random.chance(0.5)) signal();
-    await stage.within("the close", Promise.all([app.close({ drainLocks }), next]));
+    await stage.within("the close", Promise.all([app.close({ drainLocks }), next]), 2000 + busyMs);
     const stored = kinds.map((kind) => `${kind}: resolved`);
     assert.equal(ends(), stored);
     if (holder) assert.equal(endsAtHandover, stored);
@@ -154,6 +170,36 @@ for (const name of ["handle", "jobs"])
     assert.ok(ms >= 700 && ms < 1800, `${ms} ms`);
     assert.match(warnings[0], "the grace period is over");
   });
+
+for (const [what, fault, isBusy, from, to] of [
+  ["blocked for good", (_, node) => node.block(60_000), undefined, 3000, 4200],
+  ["busy for good", (stage) => stage.pause("a"), true, 3000, 4200],
+  ["idle, and gets no write through", (stage) => stage.pause("a"), false, 1000, 1200],
+] as const)
+  test(`close gives up after ${from} ms if its own node is ${what}`, async () => {
+    const stage = startStage();
+    const node = { ...ownNode(stage), ...(isBusy !== undefined && { isBusy: async () => isBusy }) };
+    const { app } = instanceOn(stage, { node });
+    await stage.within("a session", WRITES.put({ app }, "k"));
+    fault(stage, node);
+    const [outcome, began] = [watch(WRITES.put({ app }, "k")), stage.world.now];
+    await stage.within("the close", app.close({ graceMs: 3000 }), to);
+    const ms = stage.world.now - began;
+    assert.ok(ms >= from && ms < to, `${ms} ms`);
+    assert.equal([outcome.code, warnings.length], ["Closed", 1]);
+  });
+
+test("writes are sent although the handle's own node is too busy to answer its first dials", async () => {
+  const stage = startStage();
+  const node = ownNode(stage);
+  await stage.passes(1000);
+  node.block(6000);
+  const { app } = instanceOn(stage, { node });
+  await stage.passes(3000);
+  const outcome = watch(WRITES.put({ app }, "k"));
+  await stage.within("the close", app.close(), 8000);
+  assert.equal([outcome.state, warnings], ["resolved", []]);
+});
 
 test("close waits for no read, and for no result of a job", async () => {
   const stage = startStage();
