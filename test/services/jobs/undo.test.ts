@@ -134,6 +134,22 @@ saga("an undo that a deploy has added covers the recorded step", async ({ app, r
   assert.equal(effects, ["a", "undo a"]);
 });
 
+saga(
+  "an undo that is added while the job sleeps is reported at a cancel",
+  async ({ app, run, step, effects, errors }) => {
+    const handler = async (job) => {
+      await step(job, "a", app.now === 0 && { undo: undefined });
+      await step(job, "plain", { undo: undefined });
+      await step(job, "b");
+      await job.waitFor("go");
+    };
+    await run(handler, {}, 1000);
+    await app.jobs.cancel("q", "j");
+    await app.advance(1000);
+    assert.equal([effects, errors.map(({ data }) => data.names)], [["a", "plain", "b", "undo b"], [["a"]]]);
+  },
+);
+
 saga("a step that only a forgotten failure led to is undone", async ({ run, step, effects }) => {
   const card = flaky(1);
   await run(async (job) => {

@@ -102,6 +102,11 @@ export function passedOver(names: readonly string[], undos: readonly string[]): 
   return invalid(message, { names });
 }
 
+export function addedTooLate(names: readonly string[]): ViewstampError {
+  const message = `the undo of ${listed(names)} does not run, because the job has not woken since that undo was added; reverse the step yourself`;
+  return invalid(message, { names });
+}
+
 export function noResult(name: string): ViewstampError {
   return invalid(`${quoted(name)} has no result, because this job never ran it; put a new step behind job.version`, {
     name,

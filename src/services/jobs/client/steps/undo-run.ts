@@ -21,7 +21,7 @@ import { DataChanges } from "./changes/data-changes.ts";
 import { type Call, Delivery, hasLost, isTry, releaseLocks, scopesOf, type TryResult } from "./delivery.ts";
 import { HandlerLocks } from "./handler-locks.ts";
 import { JournalLink, type JournalReader } from "./journal-link.ts";
-import { insideUndo, noResult, notDeclared, passedOver, undoInsideLock, usedTwice } from "./misuses.ts";
+import { addedTooLate, insideUndo, noResult, notDeclared, passedOver, undoInsideLock, usedTwice } from "./misuses.ts";
 import { Replay } from "./replay.ts";
 import { Run, type StepRun } from "./run.ts";
 import type { Step, Undo } from "./step-records.ts";
@@ -131,6 +131,7 @@ export class UndoRun extends Run implements StepRun, JournalReader {
     }
     const names = due.map(({ name }) => name);
     if (this.#passedOver.length > 0) this.#attempt.warn(passedOver(this.#passedOver, names));
+    this.#warnOfAddedUndos();
     for (const { name, value } of due) {
       const undo = this.#declared.get(name);
       // Another attempt may have made this call. The next run replays that one.
@@ -138,6 +139,14 @@ export class UndoRun extends Run implements StepRun, JournalReader {
       await this.#undo(name, undo, value);
       if (this.#attempt.owner.isHandingBack) return;
     }
+  }
+
+  /** The machine takes no new undo from a job that is being undone. */
+  #warnOfAddedUndos(): void {
+    const noted = new Set(this.#records.filter(({ kind }) => kind === "undo").map(callOf));
+    const isAdded = (name: string): boolean => !noted.has(name) && this.#replay.entry(name)?.record.state === "done";
+    const added = [...this.#declared].filter(([name, undo]) => undo !== undefined && isAdded(name));
+    if (added.length > 0) this.#attempt.warn(addedTooLate(added.map(([name]) => name)));
   }
 
   async #watch(handler: () => unknown): Promise<void> {
