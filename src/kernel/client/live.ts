@@ -69,8 +69,10 @@ export function subscription<Item>(
   onAbort(left.signal, () => {});
 
   const pull: Puller = async (query, input, own) => {
+    // Pulls may overlap, so each has a callback of its own.
+    const abort = (): void => leave();
     if (signal?.aborted === true) leave();
-    else if (signal !== undefined) onAbort(signal, leave);
+    else if (signal !== undefined) onAbort(signal, abort);
     try {
       const limit = timeoutMs ?? (hasStarted ? Number.POSITIVE_INFINITY : undefined);
       const pulled = await core.pull(machine, query, input, {
@@ -84,7 +86,7 @@ export function subscription<Item>(
       hasStarted = true;
       return pulled;
     } finally {
-      if (signal !== undefined) offAbort(signal, leave);
+      if (signal !== undefined) offAbort(signal, abort);
     }
   };
 

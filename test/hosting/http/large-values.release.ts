@@ -51,6 +51,23 @@ test("an edge client adds, sends, commits and reads large values", async () => {
   assert.match((await rejection(edge.jobs.add("q", text("x", 11 * MIB)), "InvalidInput")).message, "the limit is");
 });
 
+test("the last event of a watch has a large result, for a caller that may only read", async () => {
+  const secret = generateSecret();
+  const { urls } = await start({ secret });
+  const as = (right: string) => issueCredential({ secret, subject: "s", rights: [`viewstampJobs:${right}:q`] });
+  await using jobs = await connectJobs({ cluster: urls, credential: await as("write") });
+  const api = new Api(urls[0]!, await as("read"));
+  for (const [id, count] of [["kept", 10] as const, ["deleted", 0] as const]) {
+    await jobs.configure("q", { retention: { done: { count } } });
+    await jobs.add("q", 0, { id });
+    const stream = await api.events(`/v1/watch/job?queue=q&id=${id}`);
+    let event = await stream.next();
+    await using _worker = jobs.work("q", () => text("é\n", 3 * MIB));
+    while (event.id !== "end") event = await stream.next();
+    assert.equal([event.data.state, event.data.result === text("é\n", 3 * MIB)], ["done", true]);
+  }
+});
+
 test("a repeated request adds one job, even if that has filled the quota", async () => {
   const { api } = await start({ maxStateBytes: 4 * MIB });
   const request = once({ data: text("a", 2 * MIB) });

@@ -100,8 +100,10 @@ async function checkLaw(seed: number): Promise<void> {
     const { data, ...options } = job;
     const add = random.pick([(jobs) => jobs.add("q", data, options), (jobs) => jobs.addMany("q", [job, job])]);
     await deliver(add);
+    const updates = Array.fromAsync<Loose>(reader.watch("q", id));
     await deliver((jobs) => jobs.send("q", id, "message", made(`${id} message`)));
     check(`${id} result`, await reader.result("q", id));
+    check(`${id} result`, (await updates).at(-1).result);
     const { data: stored, result } = await reader.get("q", id);
     check(`${id} data`, stored);
     check(`${id} result`, result);

@@ -1,5 +1,8 @@
 // Values that travel in parts, through a client and its workers. large-law.test.ts generates their uses.
 import * as assert from "uvu/assert";
+import { connectCore } from "../../../src/kernel/client/core.ts";
+import { systemEnvironment } from "../../../src/kernel/time/environment.ts";
+import { watchJob } from "../../../src/services/jobs/client/watching.ts";
 import { RESULT_NOT_STORED } from "../../../src/services/jobs/machine/limits.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { test, until } from "../../harness/virtual-time.ts";
@@ -15,14 +18,72 @@ const bytesOf = async (jobs, queue = "q") => (await jobs.queues()).find(({ name 
 const gaugeOf = async (cluster, name: string) =>
   (await cluster.status(cluster.ids[0])).gauges.find((gauge) => gauge.name === name).value;
 
-rule("list and watch give the sizes of large values", async ({ app }) => {
+rule("list gives the sizes of large values, and watch adds the result", async ({ app }) => {
   app.jobs.work("q", () => text("r", 100_000));
   await app.jobs.add("q", text("d"), { id: "j" });
   await app.drain();
   const shown = [...(await app.jobs.list("q")).jobs, ...(await Array.fromAsync(app.jobs.watch("q", "j")))];
-  for (const { data, dataBytes, result, resultBytes, error } of shown)
-    assert.equal([data, dataBytes, result, resultBytes, error], [undefined, 300_004, undefined, 100_004, undefined]);
+  for (const { data, dataBytes, resultBytes, error } of shown)
+    assert.equal([data, dataBytes, resultBytes, error], [undefined, 300_004, 100_004, undefined]);
+  assert.ok(shown[0].result === undefined && shown[1].result === text("r", 100_000));
 });
+
+rule("watches that end together each get their result, as a Buffer if it was one", async ({ app }) => {
+  const all = gate();
+  app.jobs.work("q", ({ data }) => all.then(() => Buffer.alloc(6 * MIB, data)), { concurrency: 4 });
+  const watches = [1, 2, 3, 4].map(async (n) => {
+    const { id } = await app.jobs.add("q", n);
+    const { result } = (await Array.fromAsync<Loose>(app.jobs.watch("q", id))).at(-1);
+    return result?.equals(Buffer.alloc(6 * MIB, n));
+  });
+  await app.advance(1);
+  all.open();
+  assert.equal(await Promise.all(watches), [true, true, true, true]);
+});
+
+/** Watches a done job with a large result, and runs `meanwhile` before the first query of that name. */
+async function watchedWith(query: string, meanwhile: (world: Loose) => Promise<unknown>) {
+  await using world = await start();
+  const { cluster } = world;
+  const [jobs, stop] = [await world.connect(), new AbortController()];
+  jobs.work("q", ({ data }) => text(data));
+  await jobs.add("q", "a", { id: "j" });
+  await jobs.result("q", "j");
+  const core = await connectCore({
+    cluster: cluster.urls,
+    transport: cluster.transport,
+    environment: systemEnvironment,
+    machines: [],
+  });
+  let hasRun = false;
+  const pull = async (...call: Parameters<typeof core.pull>) => {
+    if (call[1] === query && !hasRun && (hasRun = true)) await meanwhile({ jobs, stop });
+    return core.pull(...call);
+  };
+  const options = { signal: stop.signal };
+  const updates = watchJob(
+    { environment: core.environment, pull } as never,
+    { queue: "q", id: "j" },
+    options,
+    (job) => job,
+  );
+  return await Array.fromAsync<Loose>(updates).finally(() => core.close());
+}
+
+for (const query of ["get", "part"]) {
+  test(`a watch never gives the result of a job that takes the id before its ${query}`, async () => {
+    const [{ state, result, isDropped }, ...more] = await watchedWith(query, async ({ jobs }) => {
+      await jobs.remove("q", "j");
+      await jobs.add("q", "b", { id: "j" });
+      await jobs.result("q", "j");
+    });
+    assert.equal([state, result?.[0], isDropped, more], ["done", undefined, true, []]);
+  });
+
+  test(`a watch that is aborted before its ${query} ends without an update`, async () => {
+    assert.equal(await watchedWith(query, async ({ stop }) => stop.abort()), []);
+  });
+}
 
 rule("a large result outlasts a retention of none for a minute", async ({ app }) => {
   await app.jobs.configure("q", { retention: { done: { count: 0 } } });
@@ -30,8 +91,8 @@ rule("a large result outlasts a retention of none for a minute", async ({ app })
   await app.jobs.add("q", 0, { id: "j" });
   await app.drain();
   assert.ok((await app.jobs.result("q", "j")) === text("r", 9 * MIB));
-  const [{ resultBytes, error }] = await Array.fromAsync<Loose>(app.jobs.watch("q", "j"));
-  assert.equal([Math.round(resultBytes / MIB), error], [9, undefined]);
+  const [{ result, resultBytes, error }] = await Array.fromAsync<Loose>(app.jobs.watch("q", "j"));
+  assert.equal([result === text("r", 9 * MIB), Math.round(resultBytes / MIB), error], [true, 9, undefined]);
   await app.advance(70_000);
   await rejection(app.jobs.result("q", "j"), "JobNotFound");
 });

@@ -32,7 +32,7 @@ const OBJECT_BYTES = 56;
 const SLOT_BYTES = 16;
 /** No value's encoding is longer than this many times its JSON. */
 const MAX_EXPANSION = 3;
-const PIECE_BYTES = 256 * 1024;
+export const PIECE_BYTES: number = 256 * 1024;
 /** No schema accepts this. */
 const NO_PARTS = { id: -1, bytes: 0 };
 
@@ -169,20 +169,22 @@ async function stageAndSend(
   });
 }
 
+/** Fetches a large value, and counts it with its JSON as the request's memory. */
+export async function fetchCounted(caller: ApiCaller, send: Send, queue: string, parts: Parts): Promise<unknown> {
+  if (caller.request.isAborted) throw cancelledError();
+  reserveLarge(caller, parts.bytes);
+  const value = await fetchLarge(send, queue, parts);
+  reserveLarge(caller, HEAP_COPIES * measureEncoded(value.encoded) - parts.bytes);
+  return value.decode();
+}
+
 /** Asks again, and answers with the whole values. The reply stays counted until the caller has read it. */
 export async function largeReply(caller: ApiCaller, call: Call): Promise<HttpReply> {
   // A batch defers a read without a body, which then comes again alone.
   if (caller.isInBatch) return { status: 200, headers: {}, body: null };
   const ref = call.input as JobRef;
   const send: Send = (name, input) => caller.ask({ ...call, name, input });
-  const fetch = async (parts: Parts): Promise<unknown> => {
-    if (caller.request.isAborted) throw cancelledError();
-    reserveLarge(caller, parts.bytes);
-    const value = await fetchLarge(send, ref.queue, parts);
-    reserveLarge(caller, HEAP_COPIES * measureEncoded(value.encoded) - parts.bytes);
-    return value.decode();
-  };
-  const whole = await askWhole(send, call.name, ref, fetch);
+  const whole = await askWhole(send, call.name, ref, (parts) => fetchCounted(caller, send, ref.queue, parts));
   if (whole === undefined) return jsonReply(null, { "viewstamp-result": "undefined" });
   let rest = new TextEncoder().encode(JSON.stringify(toJson(whole)));
   const headers = { "content-type": "application/json", "content-length": `${rest.length}` };

@@ -6,14 +6,16 @@ import { quoted } from "../../../kernel/auth/rights.ts";
 import { toJson } from "../../../kernel/client/http/json.ts";
 import { hasCode } from "../../../kernel/protocol/errors.ts";
 import type { HttpReply } from "../../../kernel/protocol/http.ts";
+import type { fetchParts } from "../../../services/jobs/client/parts.ts";
 import { watchJob } from "../../../services/jobs/client/watching.ts";
 import type { JobRef } from "../../../services/jobs/machine/calls.ts";
 import type { Watched } from "../../../services/jobs/machine/control-calls.ts";
 import { isFinished } from "../../../services/jobs/machine/state/rows.ts";
 import { HttpError, invalidInput } from "../errors.ts";
-import type { ApiCaller } from "./caller.ts";
+import { type ApiCaller, cancelledError } from "./caller.ts";
 import { EventStream, encoded, streamReply } from "./event-stream.ts";
 import { jobsCall } from "./jobs.ts";
+import { fetchCounted, PIECE_BYTES } from "./large-values.ts";
 import { parametersOf } from "./request.ts";
 import { BODY_COPIES } from "./request-memory.ts";
 import { stoppingError, TIMEOUT_MS } from "./upstream.ts";
@@ -46,7 +48,7 @@ class JobStream extends EventStream {
 
   protected async *events(): AsyncGenerator<Uint8Array, void> {
     const options = { signal: this.#left.signal, timeoutMs: TIMEOUT_MS };
-    const changes = watchJob(this.caller.core, this.#ref, options, (job) => job);
+    const changes = watchJob(this.caller.core, this.#ref, options, (job) => job, this.#fetchResult);
     const next = () =>
       changes.next().catch((error: unknown) => {
         throw hasCode(error, "JobNotFound") ? notFound(this.#ref) : error;
@@ -59,11 +61,20 @@ class JobStream extends EventStream {
       const event = encoded(`${isLast ? `id: ${END}\n` : ""}event: job\ndata: ${JSON.stringify(toJson(job))}\n\n`);
       // A stream that has ended has given its memory back, and must take no more.
       if (this.#left.signal.aborted) return;
-      this.caller.reserve(BODY_COPIES * Math.max(0, event.length - this.#largest));
-      this.#largest = Math.max(this.#largest, event.length);
-      yield event;
+      // A large result was counted when it was fetched.
+      const { length } = job.resultBytes === undefined ? event : JSON.stringify(toJson({ ...job, result: undefined }));
+      this.caller.reserve(BODY_COPIES * Math.max(0, length - this.#largest));
+      this.#largest = Math.max(this.#largest, length);
+      for (let at = 0; at < event.length; at += PIECE_BYTES) yield event.subarray(at, at + PIECE_BYTES);
     }
   }
+
+  /** The stream may end meanwhile, and the memory that is reserved after that must be given back too. */
+  readonly #fetchResult: typeof fetchParts = async (...value) => {
+    if (this.#left.signal.aborted) throw cancelledError();
+    const release = this.caller.hold();
+    return fetchCounted(this.caller, ...value).finally(release);
+  };
 
   protected letGo(): void {
     this.#left.abort();

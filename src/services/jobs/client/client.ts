@@ -493,7 +493,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
 
   /**
    * Yields a job now and after its changes, and ends once it has yielded the finished job. It may skip a short-lived
-   * state, and leaves out `heldBy`.
+   * state, and leaves out `heldBy` and large `data`.
    * @example
    * ```ts
    * for await (const { state, progress } of app.jobs.watch("mail", "welcome/ada")) console.log(state, progress);

@@ -206,7 +206,7 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   readonly result: Result | undefined;
   /** The size of large data. `list` and `watch` give this in place of `data`. */
   readonly dataBytes?: number;
-  /** The same for a large result. */
+  /** The size of a large result. `list` gives this in place of `result`. */
   readonly resultBytes?: number;
   /** @internal */
   readonly dataParts?: Parts;
