@@ -101,6 +101,7 @@ export function realParts(plan: CampaignPlan): Parts {
         clientBeliefs(cluster, (name, inside) => workload.believed(name, inside)),
         jobModel,
         (id) => cluster.nodes.find((node) => node.id === id)?.host,
+        plan.hasAgents,
       ).filter(({ number }) => plan.work !== "quota" || !ASSUME_FREE_QUOTA.includes(number)),
     operators: (cluster) => [
       moveOperator(cluster, plan),

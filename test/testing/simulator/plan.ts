@@ -41,6 +41,8 @@ export interface CampaignPlan extends Plan {
   readonly copies: number;
   /** Whether the nodes run the jobs machine, and the clients use it. */
   readonly hasJobs: boolean;
+  /** Whether some jobs have streams, large values, `onEnd` and `job.call`. */
+  readonly hasAgents?: boolean;
 }
 
 const DEFAULT_CALLS = 200;
@@ -55,8 +57,13 @@ const SCALING_CHANCE = 0.3;
 /** Likewise. The seeds before this one have this fault only on request. */
 const FIRST_ROT_SEED = 1_799_000_000_000_000;
 const ROT = "rot before a transfer";
+/** Likewise. The seeds before this one have no agents. */
+const FIRST_AGENT_SEED = 1_799_500_000_000_000;
+const AGENTS_CHANCE = 0.7;
+/** With small commands, a value is large at a tenth of the usual size, which keeps the run cheap. */
+const AGENT_BODY_BYTES = 16_384;
 /** From this seed on, a plan can have every trait. */
-export const FIRST_COMPLETE_SEED: number = FIRST_ROT_SEED;
+export const FIRST_COMPLETE_SEED: number = FIRST_AGENT_SEED;
 const JOBS_CHANCE = 0.15;
 const ADDED_MACHINE_CHANCE = 0.4;
 /** Large values make a snapshot longer than the window of chunks that is sent to a learner at once. */
@@ -66,11 +73,23 @@ const LARGE_VALUES_CHANCE = 0.02;
 const MIN_VALUES_PER_SNAPSHOT = 20;
 
 export function campaignPlan(seed: number, overrides: CampaignOverrides = {}): CampaignPlan {
-  const scaled = withScaling(workloadPlan(seed, overrides));
+  const scaled = withScaling(withAgents(workloadPlan(seed, overrides)));
   const mayRot = seed >= FIRST_ROT_SEED || overrides.faults !== undefined;
   const plan = mayRot ? scaled : { ...scaled, faults: scaled.faults.filter((kind) => kind !== ROT) };
   const guardsEdits = seed >= FIRST_FRESH_SEED && new Random(seed).fork("edits").chance(GUARDS_EDITS_CHANCE);
   return guardsEdits ? { ...plan, options: { ...plan.options, guardsEdits } } : plan;
+}
+
+function withAgents(plan: CampaignPlan): CampaignPlan {
+  const { seed, work, hasJobs, valueBytes, options } = plan;
+  const isEligible = seed >= FIRST_AGENT_SEED && hasJobs && valueBytes === 0 && work !== "load" && work !== "quota";
+  if (!isEligible || !new Random(seed).fork("agents").chance(AGENTS_CHANCE)) return plan;
+  const limits = {
+    maxBodyBytes: AGENT_BODY_BYTES,
+    maxPendingBytes: options.maxPendingBytes + 3 * AGENT_BODY_BYTES,
+    snapshotEveryBytes: Math.max(options.snapshotEveryBytes, 2 * AGENT_BODY_BYTES),
+  };
+  return { ...plan, hasAgents: true, options: { ...options, ...limits } };
 }
 
 /** With eight times the interval, a small state is saved early about as often as it was saved otherwise. */

@@ -7,6 +7,7 @@ import type { Rule } from "../../../../src/testing/simulator/oracle/rule.ts";
 import { RULES } from "../../../../src/testing/simulator/oracle/rules.ts";
 import type { Host } from "../../../../src/testing/simulator/world/process.ts";
 import { slowNodes } from "../operators/slow-node-check.ts";
+import { agentRules } from "./agents.ts";
 import { majorityDate } from "./calendar.ts";
 import type { ObservedClients } from "./client-beliefs.ts";
 import { commitRules } from "./commits.ts";
@@ -28,6 +29,7 @@ export function allRules(
   clients?: ObservedClients,
   jobs: JobModel = new JobModel(),
   hostOf: (id: string) => Host | undefined = () => undefined,
+  hasAgents: boolean = false,
 ): readonly Rule[] {
   const own: readonly Rule[] = [
     exclusion(model),
@@ -44,6 +46,7 @@ export function allRules(
     draining,
     service,
     ...commitRules(model, jobs),
+    ...agentRules(hasAgents),
   ];
   const general = RULES.filter(({ number }) => !own.some((rule) => rule.number === number));
   return [...general, ...own].sort((a, b) => a.number - b.number);

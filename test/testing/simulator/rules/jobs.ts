@@ -33,6 +33,7 @@ import type {
 import type { JournalInput } from "../../../../src/services/jobs/machine/journal/calls.ts";
 import { TIME_LIMIT_EXCEEDED } from "../../../../src/services/jobs/machine/limits.ts";
 import type { Rule, Violated, Watcher } from "../../../../src/testing/simulator/oracle/rule.ts";
+import { AGENT_QUEUE } from "./agents.ts";
 import { type ModelJob, QueueModel } from "./job-control.ts";
 
 export const JOBS_MACHINE = "viewstampJobs";
@@ -102,6 +103,8 @@ export class JobModel {
         if (entry.kind !== "command" || duplicate || reply === undefined) return;
         const { machine, name, input } = decodeCall(entry.body);
         const outcome = machine === JOBS_MACHINE ? decodeReply(reply) : undefined;
+        // The agents have rules of their own.
+        if (Object(input).queue === AGENT_QUEUE) return;
         if (outcome?.type === "ok") this.#command(name, input as never, outcome.value as never, session);
       },
       ended: () => {

@@ -8,6 +8,7 @@ import type { AskState, ClientProcess, Workload } from "../../../../src/testing/
 import { Random } from "../../../../src/testing/simulator/world/random.ts";
 import type { Inside } from "../rules/client-beliefs.ts";
 import { addedMachineLoad } from "./added-machine.ts";
+import { agentLoad } from "./agents.ts";
 import { commitLoad } from "./commits.ts";
 import { drainLoad } from "./drain.ts";
 import { jobFamilyLoad } from "./job-families.ts";
@@ -25,6 +26,7 @@ const LOADS: Readonly<Record<string, LoadFactory>> = {
   addedMachine: addedMachineLoad,
   jobs: jobLoad,
   families: jobFamilyLoad,
+  agents: agentLoad,
   watches: watchLoad,
   mirrors: mirrorLoad,
   commits: commitLoad,
