@@ -162,6 +162,7 @@ export async function openTest<
   const stoppedClock = new TestClock({ ...real, setTimer: () => ({ cancel() {} }) }, date);
   const kvCore = coreOn(stoppedClock);
   kvCore.refusal = () => core.refusal?.();
+  kvCore.defer = (...command) => core.defer?.(...command);
   const testApp: TestApp = {
     ...app,
     role: "node",

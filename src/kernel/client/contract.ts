@@ -140,6 +140,13 @@ export interface ClientCore {
   readonly writes?: AcceptedWrites | undefined;
   /** @internal */
   readonly holds?: Holds | undefined;
+  /**
+   * Lets a service hold a command back, and execute it later. Returns its reply, or `undefined` if it need not wait.
+   * @internal
+   */
+  defer?:
+    | ((machine: string, command: string, input: unknown, options: CommandOptions) => Promise<unknown> | undefined)
+    | undefined;
   /** A new call rejects if this returns an error, unless its service works while the client closes. */
   refusal?: (() => Error | undefined) | undefined;
   /**

@@ -133,6 +133,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
   readonly #services: ReadonlyMap<string, ClientService>;
   readonly #timeoutMs: number;
   refusal: ClientCore["refusal"];
+  defer: ClientCore["defer"];
   #closing: Promise<void> | undefined;
   /** Whether this session may hold something in a user's machine. */
   #mayHold = false;
@@ -194,6 +195,8 @@ export class PromiseClient implements AdminCore, EngineObserver {
   }
 
   execute(machine: string, command: string, input: unknown, options: CommandOptions = {}): Promise<unknown> {
+    const deferred = this.defer?.(machine, command, input, options);
+    if (deferred !== undefined) return deferred;
     return traced(machine, command, input, (resolve, reject, sent = input) => {
       checkCommandOptions(options);
       if (this.#refuses(machine, options, reject)) return;

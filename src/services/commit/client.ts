@@ -5,7 +5,6 @@
 
 import type { CallOptions, ClientCore, CommandOptions } from "../../kernel/client/contract.ts";
 import { checkCallOptions } from "../../kernel/client/options.ts";
-import { decodeCall, encodeCall } from "../../kernel/protocol/calls.ts";
 import { hasCode, MachineError, ViewstampError } from "../../kernel/protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";
 import { checkOption } from "../../kernel/protocol/option-checks.ts";
@@ -20,6 +19,7 @@ import { sentWrites } from "../kv/client/sent.ts";
 import type { Use } from "../locks/client/claim.ts";
 import type { Holding } from "../locks/machine/carrier.ts";
 import { COMMIT_CALL, COMMIT_FIELDS, type CommitInput, errorOf, fenced, notHeld } from "./calls.ts";
+import { type Execute, keyOrderOf } from "./key-order.ts";
 
 export async function commit(
   core: ClientCore,
@@ -44,26 +44,12 @@ export async function commit(
   const input: CommitInput = { holding, checks, writes: sentWrites(writes), jobs: added, outcome: attempt?.outcome };
   let committed: Committed;
   try {
-    const bound = (left: CallOptions): CommandOptions => (session === undefined ? left : { ...left, session });
-    const send = (sent: unknown, left: CallOptions): Promise<unknown> =>
-      core.execute(SYSTEM_MACHINE, COMMIT_CALL, sent, bound(left));
-    if (isLarge(input.outcome?.result) || added.some(({ data }) => isLarge(data)))
-      committed = (await commitLarge(core, input, bound(options), calls)) as Committed;
-    else if (calls === undefined || added.length === 0) {
-      calls?.flush();
-      committed = (await send(input, options)) as Committed;
-    } else {
-      // The jobs must not overtake earlier adds. The input is copied, because the caller may change it while the commit
-      // waits.
-      const body = encodeCall(SYSTEM_MACHINE, COMMIT_CALL, input).slice();
-      const queues = added.map(({ queue }) => queue);
-      committed = (await calls.call(
-        options,
-        (left) => send(decodeCall(body).input, left),
-        body.length,
-        queues,
-      )) as Committed;
-    }
+    committed = (await send(
+      core,
+      input,
+      session === undefined ? options : { ...options, session },
+      calls,
+    )) as Committed;
   } catch (error) {
     if (error instanceof MachineError) throw errorOf(error);
     if (error instanceof ViewstampError && !error.outcomeUnknown)
@@ -82,35 +68,36 @@ export async function commit(
   return committed;
 }
 
-/** The input is copied, because the caller may change it while the parts travel. */
-function commitLarge(
+/** The jobs must not overtake earlier adds, nor the writes earlier writes to their keys. */
+function send(core: ClientCore, input: CommitInput, options: CommandOptions, calls?: OrderedCalls): Promise<unknown> {
+  const { jobs = [], outcome } = input;
+  const order = calls && keyOrderOf(core, calls);
+  const write = { machine: SYSTEM_MACHINE, command: COMMIT_CALL, input, queues: jobs.map(({ queue }) => queue) };
+  const executeNow: Execute = (sent, left) => core.execute(SYSTEM_MACHINE, COMMIT_CALL, sent, left);
+  if (isLarge(outcome?.result) || jobs.some(({ data }) => isLarge(data))) {
+    // The caller may change the input while the parts travel.
+    const copy = copyOf(input);
+    const upload = (execute: Execute, left: CommandOptions): Promise<unknown> => sendLarge(core, copy, left, execute);
+    const bytes = jobs.reduce((sum, { data }) => sum + (isLarge(data) ? data.encoded.length : 0), 0);
+    return order?.enqueueUpload(write, options, bytes, upload) ?? upload(executeNow, options);
+  }
+  if (order !== undefined && (jobs.length > 0 || order.mustWait(write))) return order.enqueue(write, options);
+  calls?.flush();
+  return executeNow(input, options);
+}
+
+function sendLarge(
   core: ClientCore,
-  given: CommitInput,
+  { jobs = [], outcome, ...rest }: CommitInput,
   options: CommandOptions,
-  calls?: OrderedCalls,
+  execute: Execute,
 ): Promise<unknown> {
-  const { jobs = [], outcome, ...rest } = copyOf(given);
-  const queues = jobs.map(({ queue }) => queue);
-  const send = (left: CommandOptions): Promise<unknown> =>
-    uploading(new Upload(core, outcome === undefined ? "data" : "work", left), async (upload) => {
-      const staged = [];
-      for (const job of jobs) staged.push(await upload.stage(job.queue, job, "data"));
-      const input = {
-        ...rest,
-        jobs: staged,
-        outcome: outcome && (await upload.stage(outcome.queue, outcome, "result")),
-      };
-      return core.execute(SYSTEM_MACHINE, COMMIT_CALL, input, upload.options);
-    });
-  if (calls === undefined) return send(options);
-  const bytes = jobs.reduce((sum, { data }) => sum + (isLarge(data) ? data.encoded.length : 0), 0);
-  const { session, ...own } = options;
-  return calls.call(
-    own,
-    (left) => calls.reserving(queues, () => send(session ? { ...left, session } : left)),
-    bytes,
-    queues,
-  );
+  return uploading(new Upload(core, outcome === undefined ? "data" : "work", options), async (upload) => {
+    const staged = [];
+    for (const job of jobs) staged.push(await upload.stage(job.queue, job, "data"));
+    const input = { ...rest, jobs: staged, outcome: outcome && (await upload.stage(outcome.queue, outcome, "result")) };
+    return execute(input, upload.options);
+  });
 }
 
 /**

@@ -230,4 +230,12 @@ test("a commit that is aborted while it waits for a large value holds up its oth
   assert.equal(ended, ["AbortError", "small", "large"]);
 });
 
+test("close sends a write that waits behind a commit, in its order", async () => {
+  const { app, other } = await started();
+  const commit = app.commit({ writes, jobs: [{ queue: "q", data: "x".repeat(200_000) }] });
+  const put = app.kv.put({ key: "k", value: "later" });
+  await Promise.all([commit, put, app.close({ graceMs: 600_000 })]);
+  assert.is((await other.kv.get("k")).value, "later");
+});
+
 test.run();

@@ -32,7 +32,7 @@ interface Call {
   /** As for a command that waits in the session; see `Holds`. */
   readonly mayOutliveSession: (() => boolean) | undefined;
   readonly bytes: number;
-  /** The queues that it concerns. */
+  /** The queues that it concerns, and anything else whose calls must keep their order. */
   readonly queues: readonly unknown[];
   readonly madeAt: number;
   readonly inTrace: TracedWork["within"] | undefined;
@@ -101,7 +101,7 @@ export class CallQueue {
   /**
    * For a `send` that makes several calls: later calls about these queues wait until it has ended, and others go on.
    */
-  async reserving<Result>(queues: readonly string[], send: () => Promise<Result>): Promise<Result> {
+  async reserving<Result>(queues: readonly unknown[], send: () => Promise<Result>): Promise<Result> {
     for (const queue of queues) this.#reserved.add(queue);
     try {
       return await send();

@@ -30,9 +30,9 @@ export interface OrderedCalls {
     options: CallOptions,
     send: (options: CallOptions) => Promise<unknown>,
     bytes: number,
-    queues: readonly string[],
+    queues: readonly unknown[],
   ): Promise<unknown>;
-  reserving<Result>(queues: readonly string[], send: () => Promise<Result>): Promise<Result>;
+  reserving<Result>(queues: readonly unknown[], send: () => Promise<Result>): Promise<Result>;
 }
 
 /** Commits build on jobs, so the client is given this function and does not import it. */

@@ -6,12 +6,14 @@
 import type { ClientService } from "../../../kernel/client/service.ts";
 import { KV_EXAMPLES } from "../../common/kv-examples.ts";
 
-const COMMANDS = ["put", "delete", "compareAndSet", "transact", "increment", "deletePrefix", "forgetFences"];
+const KEY_COMMANDS = ["put", "delete", "compareAndSet", "transact", "increment"];
+export const PREFIX_COMMANDS: readonly string[] = ["deletePrefix", "forgetFences"];
+export const KV_COMMANDS: readonly string[] = [...KEY_COMMANDS, ...PREFIX_COMMANDS];
 
 export const KV_SERVICE: ClientService = {
   name: "kv",
   sessionUse(command, input, isUsersMachine) {
-    if (isUsersMachine || !COMMANDS.includes(command)) return undefined;
+    if (isUsersMachine || !KV_COMMANDS.includes(command)) return undefined;
     return writesEphemeralKey(input) ? "bound" : "none";
   },
   rewordings: [

@@ -1,0 +1,128 @@
+// Law: a client's writes to one key take effect in the order of its calls, whichever of them add jobs, and other writes
+// do not wait. The reference is a map, to which the calls are applied one by one.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { openTest } from "../../../src/entry/testing.ts";
+import { Random } from "../../../src/testing/simulator/world/random.ts";
+import { rejection } from "../../harness/rejection.ts";
+import { SEED, sample } from "../../harness/seeds.ts";
+
+const KEYS = ["a", "a/1", "a/2", "a/b/1", "a/b/2", "b/1", "c"];
+const PREFIXES = ["a", "a/", "a/b/", "b/"];
+const LARGE = "x".repeat(140_000);
+
+/** A commit that waits while its job's data travels. */
+const slowCommit = (app, request, options?) => app.commit({ ...request, jobs: [{ queue: "q", data: LARGE }] }, options);
+const valueOf = async (app, key: string) => (await app.kv.get(key))?.value;
+
+async function run(seed: number): Promise<void> {
+  await using app = await openTest();
+  const random = new Random(seed);
+  const model = new Map<string, number>();
+  const calls: Promise<unknown>[] = [];
+  const expect = (call: Promise<unknown>, expected: unknown) =>
+    calls.push(call.then((actual) => assert.equal(actual, expected, `seed ${seed}`)));
+  const job = () => ({ queue: random.pick(["q", "r"]), data: random.chance(0.4) ? LARGE : "" });
+  const transaction = (send, key: string, value: number) => {
+    const absent = random.chance(0.4) ? random.pick(KEYS) : undefined;
+    const checks = absent === undefined ? [] : [{ key: absent, version: 0 }];
+    const writes = [...new Set([key, random.pick(KEYS)])].map((key) => ({ key, value: `${value}` }));
+    const isDone = !model.has(absent);
+    if (isDone) for (const { key } of writes) model.set(key, value);
+    expect(
+      send({ checks, writes }).then(({ done }) => done),
+      isDone,
+    );
+    writes[0].value = "changed after the call";
+  };
+  const uses = [
+    (key, value) => transaction((input) => app.commit({ ...input, jobs: [job()] }), key, value),
+    (key, value) => transaction((input) => app.commit({ ...input, jobs: [job(), job()] }), key, value),
+    (key, value) => transaction(app.commit, key, value),
+    (key, value) => transaction(app.kv.transact, key, value),
+    (key, value) => {
+      const write = { key, value: `${value}` };
+      model.set(key, value);
+      calls.push(app.kv.put(write));
+      write.value = "changed after the call";
+    },
+    (key) => expect(app.kv.delete(key), model.delete(key)),
+    (key) => {
+      model.set(key, (model.get(key) ?? 0) + 1);
+      expect(
+        app.kv.increment({ key }).then(({ value }) => value),
+        model.get(key),
+      );
+    },
+    (key, value) => {
+      expect(
+        app.kv.compareAndSet({ key, version: 0, value: `${value}` }).then(({ done }) => done),
+        !model.has(key),
+      );
+      model.getOrInsert(key, value);
+    },
+    () => {
+      const prefix = random.pick(PREFIXES);
+      const deleted = KEYS.filter((key) => key.startsWith(prefix) && model.delete(key)).length;
+      expect(app.kv.deletePrefix(prefix), { deleted, more: false });
+    },
+    () => calls.push(app.jobs.add(job().queue, job().data)),
+    (key) => {
+      const abort = new AbortController();
+      calls.push(slowCommit(app, { writes: [{ key, value: "aborted" }] }, { signal: abort.signal }).catch(() => {}));
+      abort.abort();
+    },
+  ];
+  for (let round = 0; round < 6; round++) {
+    for (let step = 1; step <= 12; step++) {
+      random.pick(uses)(random.pick(KEYS), 1000 * (12 * round + step));
+      if (random.chance(0.15)) await new Promise(setImmediate);
+    }
+    await Promise.all(calls);
+    for (const key of KEYS) assert.is(await valueOf(app, key), model.get(key)?.toString(), `seed ${seed}, ${key}`);
+  }
+}
+
+test("generated writes, commits and prefix deletes give what they give one by one", async () => {
+  for (let seed = SEED; seed < SEED + sample(8, 40); seed++) await run(seed);
+});
+
+test("a put follows an earlier commit with a large job", async () => {
+  await using app = await openTest();
+  const key = "orders/1";
+  await Promise.all([slowCommit(app, { writes: [{ key, value: "placed" }] }), app.kv.put({ key, value: "cancelled" })]);
+  assert.is(await valueOf(app, key), "cancelled");
+});
+
+test("other keys, prefixes, queues and locks do not wait for a commit", async () => {
+  await using app = await openTest();
+  const large = app.jobs.add("q", "x".repeat(4_000_000));
+  const commit = app.commit({ writes: [{ key: "a/1", value: "" }], jobs: [{ queue: "q", data: 0 }] });
+  const others = Promise.all([
+    app.kv.increment({ key: "a/10" }),
+    app.kv.get("a/1"),
+    app.kv.deletePrefix("b/"),
+    app.commit({ writes: [{ key: "q", value: "" }] }),
+    app.commit({ writes: [{ key: "c", value: "" }], jobs: [{ queue: "a/1", data: 0 }] }),
+    app.locks.request("a/1", () => {}),
+  ]);
+  assert.is(await Promise.race([large, others.then(() => "others")]), "others");
+  await Promise.all([large, commit]);
+});
+
+test("a write that waits keeps its signal and its TTL, and follows a commit that fails", async () => {
+  await using app = await openTest();
+  const abort = new AbortController();
+  const invalid = rejection(slowCommit(app, { writes: [{ key: "k", value: 7 }, null] }), "InvalidInput");
+  const aborted = app.kv.put({ key: "k", value: "aborted" }, { signal: abort.signal });
+  const counted = app.kv.increment({ key: "k", ttlMs: 5000 });
+  const permanent = app.kv.transact({ writes: [{ key: "k", value: "kept", ttlMs: null }] });
+  abort.abort("enough");
+  assert.is(await aborted.catch(String), "enough");
+  await Promise.all([invalid, permanent]);
+  assert.equal([(await counted).value, (await counted).expiresInMs], [1, 5000]);
+  await app.advance(6000);
+  assert.is(await valueOf(app, "k"), "kept");
+});
+
+test.run();
