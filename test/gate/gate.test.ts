@@ -33,6 +33,18 @@ gate("does not believe full counts before a bad end", () => {
   assert.is(judgeSuite({ ...quiet, output, strays: 1 }).failed, 1);
 });
 
+gate("fails on a warning of the runtime, but not on one that viewstamp gives on purpose", async () => {
+  const reasonAfter = async (script: string) => {
+    const outcome = await runCommand([...thisRuntime().command, "--input-type=module", "-e", script], {
+      limitMs: HANG_MS,
+    });
+    return judgeSuite({ ...outcome, output: outcome.output + counts(1, 1) }).reason;
+  };
+  assert.is(await reasonAfter("setTimeout(() => {}, -1)"), "the runtime printed a TimeoutNegativeWarning");
+  assert.is(await reasonAfter("Buffer(1)"), "the runtime printed a DeprecationWarning");
+  assert.is(await reasonAfter('process.emitWarning("viewstamp: keep the data on a local disk")'), "");
+});
+
 gate("counts the program's own tests, not those of a child that printed its own", () => {
   assert.is(judgeSuite({ ...quiet, output: counts(9, 9) + counts(2, 1) }).failed, 1);
 });

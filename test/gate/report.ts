@@ -42,11 +42,15 @@ export function judgeSuite(outcome: Outcome): Verdict {
   return { passed, failed: Math.max(1, total - passed), reason };
 }
 
+/** As Node, Bun and Deno print it. The warnings that viewstamp gives on purpose begin with its name. */
+const RUNTIME_WARNING = /\(node:\d+\) (?:\[\w+\] )?(\w*Warning): (?!viewstamp: )/;
+
 function failureOf(outcome: Outcome): string {
   if (outcome.timedOut) return "killed at its time limit";
   if (outcome.code !== 0) return `exit code ${outcome.code}`;
   if (outcome.strays > 0) return `left ${outcome.strays} processes behind`;
-  return "";
+  const [, warning] = RUNTIME_WARNING.exec(outcome.output) ?? [];
+  return warning === undefined ? "" : `the runtime printed a ${warning}`;
 }
 
 function lastCount(output: string, label: string): number {

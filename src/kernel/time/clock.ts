@@ -3,6 +3,7 @@
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
+import { MAX_TIMEOUT_MS } from "../protocol/option-checks.ts";
 import { real } from "./real.ts";
 
 const startTimer = real("setTimeout");
@@ -16,8 +17,12 @@ interface Referenced {
   unref?(): void;
 }
 
+/**
+ * A deadline may have passed, or lie far ahead. For a delay outside their range, runtimes print a warning and wait a
+ * millisecond.
+ */
 function setTimer(ms: number, callback: () => void, background = false): Timer {
-  const timer = startTimer(callback, ms);
+  const timer = startTimer(callback, ms > 0 ? Math.min(ms, MAX_TIMEOUT_MS) : 0);
   if (background && typeof timer === "object") (timer as Referenced).unref?.();
   return { cancel: () => stopTimer(timer) };
 }

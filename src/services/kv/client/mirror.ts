@@ -125,7 +125,8 @@ class Mirror implements KvMirror {
       throw closed();
     };
     const probe = async (): Promise<void> => {
-      await sleep(this.#core.environment, Math.min(this.#maxStaleMs / 3, MAX_PROBE_INTERVAL_MS) - this.ageMs, signal);
+      const intervalMs = Math.min(this.#maxStaleMs / 3, MAX_PROBE_INTERVAL_MS);
+      await sleep(this.#core.environment, Math.max(0, intervalMs - this.ageMs), signal);
       await this.#probe(forEver);
     };
     for (const step of [follow, probe]) void keepRunning(this.#core, signal, report, step).then(() => this.close());
