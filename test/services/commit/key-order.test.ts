@@ -13,7 +13,7 @@ const LARGE = "x".repeat(140_000);
 
 /** A commit that waits while its job's data travels. */
 const slowCommit = (app, request, options?) => app.commit({ ...request, jobs: [{ queue: "q", data: LARGE }] }, options);
-const valueOf = async (app, key: string) => (await app.kv.get(key))?.value;
+const storedAt = async (app, key: string) => (await app.kv.get(key))?.value;
 
 async function run(seed: number): Promise<void> {
   await using app = await openTest();
@@ -79,7 +79,7 @@ async function run(seed: number): Promise<void> {
       if (random.chance(0.15)) await new Promise(setImmediate);
     }
     await Promise.all(calls);
-    for (const key of KEYS) assert.is(await valueOf(app, key), model.get(key)?.toString(), `seed ${seed}, ${key}`);
+    for (const key of KEYS) assert.is(await storedAt(app, key), model.get(key)?.toString(), `seed ${seed}, ${key}`);
   }
 }
 
@@ -91,7 +91,7 @@ test("a put follows an earlier commit with a large job", async () => {
   await using app = await openTest();
   const key = "orders/1";
   await Promise.all([slowCommit(app, { writes: [{ key, value: "placed" }] }), app.kv.put({ key, value: "cancelled" })]);
-  assert.is(await valueOf(app, key), "cancelled");
+  assert.is(await storedAt(app, key), "cancelled");
 });
 
 test("other keys, prefixes, queues and locks do not wait for a commit", async () => {
@@ -122,7 +122,7 @@ test("a write that waits keeps its signal and its TTL, and follows a commit that
   await Promise.all([invalid, permanent]);
   assert.equal([(await counted).value, (await counted).expiresInMs], [1, 5000]);
   await app.advance(6000);
-  assert.is(await valueOf(app, "k"), "kept");
+  assert.is(await storedAt(app, "k"), "kept");
 });
 
 test.run();
