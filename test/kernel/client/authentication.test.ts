@@ -2,6 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { clusterStatus } from "../../../src/kernel/client/admin/admin.ts";
+import { SeededRandom } from "../../../src/kernel/util/random.ts";
+import { SEED, sample } from "../../harness/seeds.ts";
 import { cluster, numbers, obey, onlySessions, refuse, ScriptedCluster, SESSION, watch } from "./scripted-cluster.ts";
 
 const UNAUTHORIZED = { accepted: false, code: "Unauthorized", text: "the credential has expired" };
@@ -166,6 +168,48 @@ test("a credential that the next node refuses is replaced once", async () => {
   const call = watch(client.execute("m", "put", 1));
   await world.clock.advance(100);
   assert.equal([call.state, presented(b.end.hello)], ["resolved", "c2"]);
+});
+
+/** The nodes restart without the old secret, and take these times to greet. Returns a call that is made meanwhile. */
+async function afterRotation({ welcomeMs, fetchMs, next, start = 0 }) {
+  const { world, a, b, c } = secured(3_600_000);
+  world.dice = [start / 3];
+  const source = issuer();
+  const client = world.client({ credential: source.credential, timeoutMs: 200_000 });
+  await world.clock.advance(5000);
+  source.instead = () => new Promise((resolve) => world.clock.setTimer(fetchMs, () => resolve(next())));
+  for (const [index, node] of [a, b, c].entries()) {
+    node.welcomeMs = welcomeMs[index];
+    node.greet = (hello) => (presented(hello) === "new" ? undefined : UNAUTHORIZED);
+    for (const end of node.open) end.close();
+  }
+  const call = watch(client.execute("m", "put", 1));
+  await world.clock.advance(40_000);
+  return call;
+}
+
+test("calls wait for the new credential although two nodes refuse the old one at once", async () => {
+  const call = await afterRotation({ welcomeMs: [3000, 2500, 2000], fetchMs: 1000, next: () => "new" });
+  assert.equal([call.state, call.value], ["resolved", 1]);
+});
+
+test("whatever the timing of a rotation, a call fails exactly if no valid credential comes within 10 s", async () => {
+  const random = new SeededRandom(SEED);
+  const pick = (items) => items[Math.floor(random.next() * items.length)];
+  for (let run = 0; run < sample(100, 500); run++) {
+    const welcomeMs = [0, 1, 2].map(() => pick([0, 10, 400, 600, 1100, 2000, 3000]));
+    const timing = { welcomeMs, fetchMs: pick([0, 50, 700, 3000, 9000, 60_000]), start: pick([0, 1, 2]) };
+    const result = pick(["new", "new", "new", "same", "other", "error"]);
+    const next = {
+      new: () => "new",
+      same: () => "c1",
+      other: () => `${random.next()}`,
+      error: () => Promise.reject(new Error("down")),
+    }[result];
+    const call = await afterRotation({ ...timing, next });
+    const expected = result === "new" && timing.fetchMs < 10_000 ? "resolved" : "Unauthorized";
+    assert.is(call.code ?? call.state, expected, JSON.stringify({ ...timing, result }));
+  }
 });
 
 test("a refused credential is reported at once, also while a node is down or silent", async () => {

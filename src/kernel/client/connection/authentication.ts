@@ -129,7 +129,9 @@ export class Authentication {
   replaceRejected(link: ClientLink): boolean {
     if (this.#source === undefined) return false;
     if (link.credential !== this.#credential) return true;
-    if (this.#hasReplaced || this.#clock.latest() - this.#fetchedAt < FRESH_MS) return false;
+    // Several nodes may refuse the credential before its replacement has arrived.
+    const isBeingReplaced = this.#lacksCredential || this.#renewal.state === "fetching";
+    if (!isBeingReplaced && (this.#hasReplaced || this.#clock.latest() - this.#fetchedAt < FRESH_MS)) return false;
     this.#hasReplaced = true;
     this.#expiresAt = 0;
     return true;

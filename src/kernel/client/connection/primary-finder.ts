@@ -418,7 +418,11 @@ export class PrimaryFinder implements LinkOwner {
     const { addresses, authentication, silence } = this.#options;
     const timer = this.#timer;
     const isUnauthorized = end.rejection?.code === "Unauthorized";
-    if (isUnauthorized && authentication.replaceRejected(link)) return this.#search();
+    if (isUnauthorized && authentication.replaceRejected(link)) {
+      // Earlier refusals say nothing about the next credential.
+      addresses.forgetRejections();
+      return this.#search();
+    }
     const isPrimary = this.#avoidIfPrimary(link.url);
     addresses.failed(link.url, end, end.rejection ?? this.#certificateError(link, end));
     if (link === this.link) {
