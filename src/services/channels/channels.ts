@@ -4,8 +4,7 @@
  */
 import { writesOf } from "../../kernel/client/accepting.ts";
 import { checkOption, refuseUnknown } from "../../kernel/protocol/option-checks.ts";
-import type { KvPut } from "../kv/calls.ts";
-import { MAX_NAME_LENGTH, newPublisherId, writeOf } from "./messages.ts";
+import { MAX_NAME_LENGTH, newPublisherId, reusable, writeOf } from "./messages.ts";
 import { Outbox } from "./outbox.ts";
 import { subscribe } from "./subscribe.ts";
 import type { ChannelStore, Channels } from "./types.ts";
@@ -25,15 +24,14 @@ export function createChannels<Messages extends object = Record<string, unknown>
   const publisherId = newPublisherId();
   const outbox = new Outbox(store, writesOf(store));
   const closing = new AbortController();
-  // This and `publish` work after `close` too, because jobs still run while their handle closes.
-  const toWrite = (channel: string, message: unknown): KvPut => writeOf(prefix, publisherId, channel, message);
+  // `publish` and `toWrite` work after `close` too, because jobs still run while their handle closes.
   return {
     async publish(channel, message) {
-      const write = toWrite(channel, message);
+      const write = writeOf(prefix, publisherId, channel, message);
       outbox.checkCapacity("await some before you publish more", write);
       await outbox.add(write);
     },
-    toWrite,
+    toWrite: (channel, message) => reusable(writeOf(prefix, publisherId, channel, message)),
     subscribe: subscribe.bind(undefined, { store, prefix, closed: closing.signal }) as Channels<Messages>["subscribe"],
     async close() {
       closing.abort();

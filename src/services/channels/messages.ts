@@ -17,7 +17,7 @@ export const MESSAGE_TTL_MS = 30_000;
 export const MAX_NAME_LENGTH = 1024;
 export const NAME_END = "/#";
 
-/** A stamp is a serial number and then the publisher's random id, in hexadecimal. */
+/** A stamp is a serial number and then a random id, in hexadecimal. */
 const SERIAL_LENGTH = 12;
 const STAMP_LENGTH = 28;
 const KEY_END = /\/#[\da-f]{28}$/;
@@ -46,6 +46,21 @@ export function writeOf(prefix: string, publisherId: string, channel: string, me
   }
   const stamp = (nextSerial++).toString(16).padStart(SERIAL_LENGTH, "0") + publisherId;
   return { key: prefix + channel + NAME_END + stamp, value, ttlMs: MESSAGE_TTL_MS };
+}
+
+/**
+ * A write that the application may commit any number of times. Two writes of one key would be one entry of a snapshot,
+ * and a subscriber could not tell that it has missed one. So each read of `key` gives a new one. The serial number
+ * stays, because it orders the messages of a commit.
+ */
+export function reusable({ key, ...rest }: KvPut): KvPut {
+  const start = key.slice(0, SERIAL_LENGTH - STAMP_LENGTH);
+  return {
+    get key(): string {
+      return start + newPublisherId();
+    },
+    ...rest,
+  };
 }
 
 /** Unlike `instanceof`, this also recognises values from another realm. */

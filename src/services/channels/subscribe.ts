@@ -55,7 +55,8 @@ export async function subscribe(
           // Keys expire in order, so while an old one lives, the snapshot lacks no later one. Being in the snapshot
           // is not enough: keys that expire at the same instant are deleted by name, over several log entries.
           const witness = old.at(-1);
-          if (!(witness && (await store.get(witness.key, { signal }).catch(() => undefined)))) call(onGap);
+          const found = witness && (await store.get(witness.key, { signal }).catch(() => undefined));
+          if (found === undefined || found.version !== witness?.version) call(onGap);
         }
         for (const entry of entries.slice(old.length)) call(() => deliver(entry));
         position = batch.version;

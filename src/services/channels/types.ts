@@ -39,7 +39,7 @@ export interface ChannelSubscription {
 export interface Channels<Messages extends object = Record<string, unknown>> {
   /** Sends JSON or bytes, and resolves once they are stored. Never send again after an error with `outcomeUnknown`. */
   publish<Name extends keyof Messages & string>(channel: Name, message: Messages[Name]): Promise<void>;
-  /** A message as one of the `writes` of a commit. Commit it once, and unchanged. */
+  /** A message as one of the `writes` of a commit. Each commit that has it sends the message. */
   toWrite<Name extends keyof Messages & string>(channel: Name, message: Messages[Name]): KvPut;
   /** Once this resolves, the listener gets every later message once and in order, or `onGap` is called first. */
   subscribe<Name extends keyof Messages & string>(

@@ -52,6 +52,21 @@ test("a message in a commit is sent only with the commit, also from a job", asyn
   assert.equal(heard, [1, 2]);
 });
 
+test("one write can be committed often, in every way, and keeps its place among a commit's messages", async () => {
+  await using app = await openTest();
+  const channels = createChannels(app.kv);
+  const heard = await listen(channels, "a");
+  const [first, second] = [channels.toWrite("a", 1), channels.toWrite("a", 2)];
+  const writes = [second, first];
+  await app.commit({ checks: [{ key: "k", version: 9 }], writes });
+  await Promise.all([app.commit({ writes }), app.commit({ writes })]);
+  await app.commit({ writes, jobs: ["", "x".repeat(200_000)].map((data) => ({ queue: "q", data })) });
+  app.jobs.work("q", (job) => job.commit({ writes }));
+  await app.drain();
+  assert.equal(heard, [1, 2, 1, 2, 1, 2, 1, 2, 1, 2]);
+  assert.is((await app.kv.list({ prefix: "channel/" })).entries.length, 10);
+});
+
 test("the format, which no release may change", async () => {
   await using app = await openTest();
   const channels = createChannels(app.kv);

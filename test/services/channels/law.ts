@@ -2,7 +2,9 @@
 // may have missed some. Once faults end, a subscriber that can keep up hears new messages again. Meanwhile a bystander
 // on each handle loses no key, and has no call refused as `Overloaded`.
 import assert from "node:assert/strict";
+import { createChannels } from "../../../src/entry/channels.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
+import { MAX_HISTORY_BYTES } from "../../../src/services/kv/history.ts";
 import { idOf, Ledger } from "./ledger.ts";
 import { VirtualCluster } from "./virtual-cluster.ts";
 
@@ -94,6 +96,39 @@ async function runSeed(seed: number) {
     "over the quota": errors.filter(({ code }) => code === "QuotaExceeded").length,
     "of unknown outcome": errors.filter(({ outcomeUnknown }) => outcomeUnknown).length,
   };
+}
+
+/** A few results of `toWrite` are committed again and again, also while the subscriber is away for a short time. */
+export async function runRepeatingSeed(seed: number) {
+  const random = new SeededRandom(seed);
+  const pick = (items) => items[Math.floor(random.next() * items.length)];
+  await using cluster = await new VirtualCluster({ seed, snapshotEveryBytes: 1 << 26 }).start();
+  const [{ client }, reader] = [await cluster.connect(), await cluster.connect()];
+  const ledger = new Ledger();
+  const { heard } = await cluster.run(ledger.subscribe(reader.client, "a"));
+  const channels = createChannels(client);
+  const writes = [0, 1, 2].map((message) => channels.toWrite("a", message));
+  const sent = ["first"];
+  await cluster.run(channels.publish("a", "first"));
+  for (let round = 0; round < 3; round++) {
+    await cluster.clock.advance(3000);
+    reader.cut(round === seed % 3 || pick([true, false]));
+    for (let count = pick([2, 5]); count > 0; count--) {
+      const write = pick(writes);
+      sent.push(writes.indexOf(write));
+      await cluster.run(pick([() => client.put(write), () => client.transact({ writes: [write] })])());
+    }
+    // These push the messages out of the history, so the subscriber needs a snapshot.
+    const filler = { key: "other", value: new Uint8Array(MAX_HISTORY_BYTES / 64) };
+    if (round === seed % 3) await cluster.run(Promise.all(Array.from({ length: 70 }, () => client.put(filler))));
+    reader.cut(false);
+  }
+  await cluster.clock.advance(5000);
+  assert.deepEqual(
+    heard.map(({ message }) => message),
+    sent,
+  );
+  return { replayed: ledger.replayed };
 }
 
 /** Traffic never pauses, and the live messages outgrow the history. Each link is slow, but faster than the traffic. */
