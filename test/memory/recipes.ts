@@ -168,6 +168,7 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
   "locks.release": held,
   "locks.cancel": waiting,
   "locks.inquire": waiting,
+  "locks.hurrySteal": waiting,
   "locks.settle": (d) => settlement(d, 1),
   "locks.settle: shared": (d) => d.newSession() && settlement(d, 4000),
   "locks.refill": (d) => held(d, { keep: true }),

@@ -111,6 +111,7 @@ const calls: readonly Row[] = [
   command("locks.refill", ({ grant }) => grant, WRITE_LOCK),
   command("locks.survey", () => [{ name: LOCK, xid: 1, session: "1.1" }], `locks:read:${LOCK}`),
   command("locks.inquire", () => ({ name: LOCK, xid: 1 }), WRITE_LOCK),
+  command("locks.hurrySteal", () => ({ name: LOCK, xid: 1 }), "admin"),
   command("locks.once", () => ({ key: LOCK, id: "x", ttlMs: 1000 }), WRITE_LOCK),
   command("locks.joinFlight", () => ({ name: LOCK, xid: 1, retry: true }), WRITE_LOCK),
   command("locks.finishFlight", () => ({ name: LOCK, xid: 1, value: new Uint8Array(1), ttlMs: 5 }), WRITE_LOCK),

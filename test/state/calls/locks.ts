@@ -113,6 +113,7 @@ export function lockCalls(g: Generator) {
     refill: [1, () => run("refill", grantId(oneOf(requests, isCached)))],
     survey: [1, () => run("survey", some(2, surveyed))],
     inquire: [3, () => run("inquire", requestId(oneOf(requests, (one) => !isGranted(one))))],
+    hurrySteal: [1, () => run("hurrySteal", requestId(oneOf(requests, (one) => !isGranted(one))))],
     once: [
       1,
       () => run("once", { key: pick("a", "b"), id: pick("i", "j"), ttlMs: pick(50, 900), instead: maybe("i") }),

@@ -89,6 +89,12 @@ export class Claims implements ClaimOwner {
     }
   }
 
+  /** Ends a steal's wait for caching clients. Before feature level 8 this is refused, and the steal goes on waiting. */
+  hurry(claim: Claim): void {
+    const { session, name, xid } = claim;
+    this.#commands.post(session, "hurrySteal", { name, xid }, () => claim.state === "acquiring").catch(() => {});
+  }
+
   /** Returns a function that tests whether any command queued before this call is still unanswered. */
   backlog(): () => boolean {
     return this.#commands.backlog();

@@ -363,7 +363,7 @@ export class LockClient {
     if (this.#isClosed) throw closedError();
     const core = this.#core;
     const send = (input: unknown): Promise<unknown> => core.execute("locks", "endGrants", input, options);
-    return await stealGrants(text, [...tokens], send, core.environment);
+    return await stealGrants(text, [...tokens], send, core.environment, options.timeoutMs);
   }
 
   /**

@@ -14,7 +14,7 @@ import type { SessionId } from "../../../kernel/protocol/session.ts";
 import { OrderedList } from "./ordered-list.ts";
 import type { Turns } from "./turns.ts";
 
-type LockCommand = "acquire" | "acquireAll" | "cancel" | "inquire" | "refill" | "release" | "settle";
+type LockCommand = "acquire" | "acquireAll" | "cancel" | "hurrySteal" | "inquire" | "refill" | "release" | "settle";
 
 /**
  * Further commands wait here. Reaching the core's `maxOutstanding` would be an error, and other calls share that limit.

@@ -8,6 +8,7 @@ import { peekAborted } from "../../../kernel/client/checked-signal.ts";
 import type { Environment, Timer } from "../../../kernel/protocol/environment.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
+import { STEAL_TIMEOUT_MS } from "../machine/steal-timeout.ts";
 import type { LockCache } from "./cache/lock-cache.ts";
 import type { CacheEntry, Claim, LocalWaiter, Use } from "./claim.ts";
 import type { Claims } from "./claims.ts";
@@ -15,6 +16,7 @@ import { closedError, describeLocks, isOfEndedSession, isStolen } from "./errors
 import type { CommonOptions, LockSpec } from "./options.ts";
 import type { QueuedRequest } from "./queue.ts";
 import type { Scheduler } from "./scheduler.ts";
+import { cacheWaitMs } from "./steal.ts";
 import type { Turns } from "./turns.ts";
 
 /** Exactly one of `granted` and `failed` is called. */
@@ -281,6 +283,7 @@ export class LockRequest extends ScheduledRequest implements LocalWaiter {
   cacheEntry: CacheEntry | undefined;
   readonly #outcome: Outcome;
   #claim: Claim | undefined;
+  #hurry: Timer | undefined;
 
   constructor(spec: LockSpec, context: RequestContext, outcome: Outcome, since?: number) {
     super(spec, context, outcome.isCallback, since);
@@ -302,7 +305,18 @@ export class LockRequest extends ScheduledRequest implements LocalWaiter {
   }
 
   claim(session: SessionId): void {
-    this.#claim = this.context.claims.open(session, this.spec, this.ageMs, this);
+    const { claims, environment, turns } = this.context;
+    const claim = (this.#claim = claims.open(session, this.spec, this.ageMs, this));
+    if (this.spec.how !== "steal") return;
+    this.#hurry?.cancel();
+    const waitMs = cacheWaitMs(this.spec.timeoutMs, this.ageMs);
+    if (waitMs < STEAL_TIMEOUT_MS)
+      this.#hurry = environment.setTimer(waitMs, () => turns.run(() => claims.hurry(claim)));
+  }
+
+  protected override settle(): void {
+    super.settle();
+    this.#hurry?.cancel();
   }
 
   granted(use: Use): void {

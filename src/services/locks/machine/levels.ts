@@ -4,4 +4,5 @@ export const LOCK_LEVELS = {
   stealByToken: 6,
   outagesOfResults: 7,
   endOfDelay: 7,
+  hurriedSteals: 8,
 } as const;

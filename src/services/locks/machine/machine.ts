@@ -56,7 +56,7 @@ import {
 } from "./messages.ts";
 import { shownName } from "./names.ts";
 import { MAX_CLAIMS, onceSchema } from "./once.ts";
-import { acquire, acquireAll, cancel, endSession, expireDue, release, willQueue } from "./requests.ts";
+import { acquire, acquireAll, cancel, endSession, expireDue, hurrySteal, release, willQueue } from "./requests.ts";
 import { LOCK_RESERVES } from "./reserves.ts";
 import { inquire } from "./revocation.ts";
 import { restoreTable, sliceTable, sliceWithRevision } from "./snapshot.ts";
@@ -102,6 +102,8 @@ export type LockCommands2 = {
   readonly leaveFlight: Command<LockTable, FlightLeave, void>;
   /** Takes a lock from the holders with these tokens, and from no other. Needs feature level 6. */
   readonly endGrants: Command<LockTable, GrantsToEnd, EndGrantsReply>;
+  /** Lets the caller's queued `steal` take the lock without a caching client's answer. Needs feature level 8. */
+  readonly hurrySteal: Command<LockTable, Request, void>;
 };
 
 /** The queries that version 2 adds. */
@@ -176,6 +178,7 @@ function defineVersion2(): LockMachine {
         { since: LOCK_LEVELS.stealByToken, handler: ending(grantsToEndSchema), isInherited: true },
         { since: LOCK_LEVELS.endOfDelay, handler: ending(grantsOrDelayToEndSchema), isInherited: true },
       ]),
+      hurrySteal: revised([{ since: LOCK_LEVELS.hurriedSteals, handler: hurrying(), isInherited: true }]),
     },
     queries: {
       ...previous.queries,
@@ -324,6 +327,13 @@ function dueAt(time: number | undefined, aheadMs: number): number | undefined {
 function earlier(one: number | undefined, other: number | undefined): number | undefined {
   if (one === undefined || other === undefined) return one ?? other;
   return Math.min(one, other);
+}
+
+function hurrying(): LockCommands2["hurrySteal"] {
+  return command(requestSchema, (table: LockTable, steal, ctx) => hurrySteal(table, ctx.session, steal, at(ctx)), {
+    names: () => [{ admin: true }],
+    grows: false,
+  });
 }
 
 function ending(schema: v.GenericSchema<GrantsToEnd>): LockCommands2["endGrants"] {

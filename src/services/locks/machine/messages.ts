@@ -14,6 +14,7 @@ const ADDED_IN_VERSION_2: readonly string[] = [
   "leader",
   "revision",
   "endGrants",
+  "hurrySteal",
 ];
 
 /** What clients need to know of the lock machine, without importing it. */

@@ -38,12 +38,7 @@ import {
   recordCount,
   type Waiter,
 } from "./state.ts";
-
-/**
- * How long a `steal` waits for caching clients to answer, in replicated time. It covers many round trips, and is still
- * short for an operator that wants to free a lock whose holder hangs.
- */
-const STEAL_TIMEOUT_MS = 1000;
+import { STEAL_TIMEOUT_MS } from "./steal-timeout.ts";
 
 /** The limit on `steal` requests that wait for such an answer at one lock. */
 const MAX_QUEUED_STEALS = 64;
@@ -207,6 +202,18 @@ function stealLock(table: LockTable, name: string, waiter: Waiter, at: LockStep)
   grantWaiters(table, [name], at);
   notifyStolen(name, lock.holders, at);
   return granted(grant);
+}
+
+/** Ends the wait of a queued `steal` for caching clients. Earlier steals at this lock go first, and wait no longer. */
+export function hurrySteal(table: LockTable, session: SessionId, { name, xid }: Request, at: LockStep): void {
+  if (!table.mayHave(session, name, xid)) return;
+  const lock = table.get(name);
+  const index = lock.queue.findIndex((one) => one.session === session && one.xid === xid && isSteal(one));
+  if (index === -1) return;
+  // A deadline of 0 would mean that the request is no steal.
+  const steal = { ...lock.queue.at(index)!, robsAt: Math.max(1, at.now) };
+  table.put(name, { ...lock, queue: lock.queue.with(index, steal) });
+  grantWaiters(table, [name], at);
 }
 
 /** Releases a grant. Nothing changes unless session, request number and token all match. */

@@ -2,9 +2,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import type { ViewstampError } from "../../../../src/kernel/protocol/errors.ts";
+import { SeededRandom } from "../../../../src/kernel/util/random.ts";
 import { LockClient } from "../../../../src/services/locks/client/client.ts";
 import type { AcquiredLock, Lock } from "../../../../src/services/locks/client/types.ts";
+import { SEED, sample } from "../../../harness/seeds.ts";
 import { settled } from "../../../harness/virtual-clock.ts";
+import { LockLog } from "../lock-log.ts";
 import { codeOf, held, inTime, watch } from "../support.ts";
 import { keep, setUp, use } from "./cache-support.ts";
 
@@ -213,6 +216,55 @@ test("a steal proceeds after one second if the caching client does not answer", 
   b.core.isCutOff = false;
   await world.clock.advance(2000);
   assert.equal(await held(world), ["x 1.2"]);
+});
+
+/** `a` has the lock cached, and `b` has a session. */
+async function beforeSteal(level: number) {
+  const { world, a, b } = setUp();
+  world.log = new LockLog(level);
+  await inTime(
+    world,
+    b.locks.request("warm", { mode: "shared" }, () => {}),
+  );
+  await keep(world, a);
+  return { world, a, b };
+}
+
+test("a steal waits for a silent cache for a second or half of its timeoutMs, and not for one that answers", async () => {
+  const random = new SeededRandom(SEED);
+  const pick = (items) => items[Math.floor(random.next() * items.length)];
+  for (let run = 0; run < sample(40, 200); run++) {
+    const { world, a, b } = await beforeSteal(8);
+    const timeoutMs = pick([60, 300, 900, 1000, 1010, 1900, 5000, undefined]);
+    const [isSilent, isInUse, isByToken, hasRival] = [0, 1, 2, 3].map(() => random.next() < 0.5);
+    const what = JSON.stringify({ timeoutMs, isSilent, isInUse, isByToken, hasRival });
+    const [{ token }] = (await inTime(world, b.locks.query({ names: ["x"], showsKept: true }))).held;
+    const used = isInUse ? await use(world, a) : undefined;
+    a.core.isCutOff = isSilent;
+    if (hasRival && !isByToken) watch(world.client().locks.acquire("x", { steal: true }));
+    await world.clock.advance(0);
+    const steal = watch(
+      isByToken ? b.locks.steal("x", [token], { timeoutMs }) : b.locks.acquire("x", { steal: true, timeoutMs }),
+    );
+    if (isSilent) {
+      await world.clock.advance(Math.min(1000, (timeoutMs ?? Infinity) / 2) - 5);
+      assert.not(steal.isSettled, what);
+    }
+    await world.clock.advance(25);
+    assert.ok(steal.isSettled && steal.error === undefined, what);
+    if (!isByToken) (steal.value as AcquiredLock).assertHeld();
+    if (!isByToken && !isSilent && isInUse) assert.ok(used.signal.aborted, what);
+  }
+});
+
+test("before feature level 8, a steal with a time limit waits the whole second", async () => {
+  const { world, a, b } = await beforeSteal(7);
+  a.core.isCutOff = true;
+  const steal = watch(b.locks.acquire("x", { steal: true, timeoutMs: 1500 }));
+  await world.clock.advance(990);
+  assert.not(steal.isSettled);
+  await world.clock.advance(30);
+  (steal.value as AcquiredLock).assertHeld();
 });
 
 test("a client that steals its own cached lock does not also grant it from the cache", async () => {

@@ -34,6 +34,7 @@ test("each call declares the rights and the quota that it needs", () => {
     ["survey", [{ name: "a", xid: 1, session: "1.1" }], "read:a"],
     ["survey", [], ""],
     ["endGrants", { name: "a", tokens: [1n], isLast: false }, "admin"],
+    ["hurrySteal", { name: "a", xid: 1 }, "admin"],
     ["once", { key: "-semaphore/k", id: "i", ttlMs: 1 }, "write:-semaphore/k grows"],
   ])
     assert.is(needs("command", name, input), expected, name);
