@@ -25,6 +25,7 @@ import { jobCalls } from "../services/edge/jobs.ts";
 import { type LockCallback, requestLock } from "../services/edge/locks.ts";
 import { Requests } from "../services/edge/requests.ts";
 import type { Settings } from "../services/edge/send.ts";
+import { Traffic } from "../services/edge/traffic.ts";
 import type { EdgeApp, EdgeClientOptions, EdgeLockOptions } from "../services/edge/types.ts";
 import type { UntypedQueues } from "../services/jobs/client/types.ts";
 
@@ -51,6 +52,7 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
     checkOption(/^wss?:[^?#]*$/.test(address), "cluster", "HTTP or WebSocket addresses without a query", url);
     return address.replace("ws", "http");
   });
+  const traffic = new Traffic(systemClock.now, silenceMs);
   const settings: Settings = {
     urls,
     credential,
@@ -61,7 +63,8 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
     acks: new PendingAcks(),
     cluster: new ClusterChoice(urls),
     cohorts: new Cohorts(),
-    requests: new Requests({ fetch, environment: systemClock }),
+    requests: new Requests({ fetch, environment: systemClock }, traffic),
+    traffic,
     // Such a `fetch` may add each caller's identity itself, and would send a batch as its first caller.
     maxCalls: options.fetch && options.credential === undefined ? 1 : MAX_BATCH_CALLS,
   };

@@ -4,6 +4,7 @@
  */
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
 import { checkOption, invalidOption } from "../../kernel/protocol/option-checks.ts";
+import { STEAL_TIMEOUT_MS } from "../locks/machine/steal-timeout.ts";
 import { checkOptions } from "./checks.ts";
 import { newKey } from "./cohort.ts";
 import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
@@ -42,8 +43,8 @@ export async function requestLock(
   const elapsed = startStopwatch(settings.environment);
   const waitMs = (): number => (ifAvailable ? 0 : Math.max(1, Math.floor(timeoutMs - elapsed())));
   // The node ends the wait. The client allows time for that answer, which distinguishes a busy lock from a failed
-  // cluster.
-  const limitMs = (): number => timeoutMs + settings.silenceMs - elapsed();
+  // cluster. A node lets a steal wait for a silent caching client, however short its wait.
+  const limitMs = (): number => Math.max(timeoutMs, steal ? STEAL_TIMEOUT_MS : 0) + settings.silenceMs - elapsed();
   const ask = (wait: () => number, call: Pick<Call, "key" | "isRepeat" | "timeoutMs" | "signal">): Promise<Answer> => {
     const body = (): string => JSON.stringify({ ttlMs, waitMs: wait(), mode, owner, steal });
     return send(settings, { what, method: "POST", path, body, ...call });

@@ -11,8 +11,9 @@ import {
 } from "../../kernel/client/http/batches.ts";
 import type { Network } from "./cluster-choice.ts";
 import type { Cohort } from "./cohort.ts";
-import { linesOf } from "./lines.ts";
+import { linesOf, textOf } from "./lines.ts";
 import { classifyFetchError, classifyJson, classifyResponse, type Verdict } from "./responses.ts";
+import type { Traffic, Transfer } from "./traffic.ts";
 
 export interface Attempt extends BatchedCall {
   readonly url: string;
@@ -21,11 +22,13 @@ export interface Attempt extends BatchedCall {
   readonly common: Readonly<Record<string, string>>;
   /** The most calls that its request may have. */
   readonly maxCalls: number;
-  readonly cancellation: Cancellation;
+  readonly open: OpenAttempt;
 }
 
-/** Ends one attempt. An `AbortSignal` is slow to create on Node, so only requests have one. */
-export interface Cancellation {
+/** Follows and ends one attempt. An `AbortSignal` is slow to create on Node, so only requests have one. */
+export interface OpenAttempt {
+  /** Set once the attempt is sent. */
+  transfer?: Transfer;
   isCancelled?: true;
   onCancel?(): void;
 }
@@ -57,12 +60,14 @@ const SUSPECTED = -1;
 
 export class Requests {
   readonly #network: Omit<Network, "silenceMs">;
+  readonly #traffic: Traffic;
   readonly #filling: WeakMap<Cohort, Map<string, Batch>> = new WeakMap();
   /** Has the addresses whose last batch failed. The value is the time until which their calls go singly. */
   readonly #failed: Map<string, number> = new Map();
 
-  constructor(network: Omit<Network, "silenceMs">) {
+  constructor(network: Omit<Network, "silenceMs">, traffic: Traffic) {
     this.#network = network;
+    this.#traffic = traffic;
   }
 
   send(cohort: Cohort, attempt: Attempt): Promise<Verdict | Unserved> {
@@ -79,7 +84,7 @@ export class Requests {
         filling.set(key, (batch = { members, characters: 0 }));
         void Promise.resolve().then(() => {
           filling.delete(key);
-          return members.length === 1 ? settle(this.#sendAlone(attempt)) : this.#sendTogether(attempt, members);
+          return members.length === 1 ? settle(this.#sendAlone(attempt)) : this.#sendBatch(attempt, members);
         });
       }
       batch.members.push({ attempt, settle });
@@ -87,20 +92,28 @@ export class Requests {
     });
   }
 
-  async #sendAlone({ url, method, path, common, headers, body, cancellation }: Attempt): Promise<Verdict> {
+  async #sendAlone({ url, method, path, common, headers, body, open }: Attempt): Promise<Verdict> {
     const request = new AbortController();
-    cancellation.onCancel = () => request.abort();
-    if (cancellation.isCancelled) request.abort();
+    open.onCancel = () => request.abort();
+    if (open.isCancelled) request.abort();
     const target = `${url}/v1/${path}`;
     try {
-      const response = await this.#fetch(target, method, { ...common, ...headers }, body, request.signal);
-      return classifyResponse(response, await response.text());
+      return await this.#traffic.carry(body?.length ?? 0, async (transfer) => {
+        open.transfer = transfer;
+        const response = await this.#fetch(target, method, { ...common, ...headers }, body, request.signal);
+        return classifyResponse(response, await textOf(response, this.#listener(transfer)));
+      });
     } catch (error) {
       return classifyFetchError(error, target, url);
     }
   }
 
-  async #sendTogether(first: Attempt, members: Member[]): Promise<void> {
+  #sendBatch(first: Attempt, members: Member[]): Promise<void> {
+    const characters = members.reduce((sum, { attempt }) => sum + (attempt.body?.length ?? 0), 0);
+    return this.#traffic.carry(characters, (transfer) => this.#sendTogether(first, members, transfer));
+  }
+
+  async #sendTogether(first: Attempt, members: Member[], transfer: Transfer): Promise<void> {
     const { url, common } = first;
     const goSingly = (): void => void this.#failed.set(url, this.#network.environment.now() + SINGLY_MS);
     // A proxy may refuse the route in a way that looks like an outage. One call that goes alone tells the two apart.
@@ -110,11 +123,12 @@ export class Requests {
     const waiting = new Set(members);
     const request = new AbortController();
     const abortIfUnwanted = (): void => {
-      for (const { attempt } of waiting) if (!attempt.cancellation.isCancelled) return;
+      for (const { attempt } of waiting) if (!attempt.open.isCancelled) return;
       if (waiting.size > 0) request.abort();
     };
-    const calls = members.map(({ attempt: { path, headers, body, cancellation } }) => {
-      cancellation.onCancel = abortIfUnwanted;
+    const calls = members.map(({ attempt: { path, headers, body, open } }) => {
+      open.onCancel = abortIfUnwanted;
+      open.transfer = transfer;
       return { path, headers, body };
     });
     abortIfUnwanted();
@@ -134,7 +148,8 @@ export class Requests {
           abortIfUnwanted();
         };
         // Each line is passed on as soon as it has arrived, so that a slow call delays no other.
-        for await (const lines of linesOf(response)) for (const line of lines) take(JSON.parse(line));
+        for await (const lines of linesOf(response, this.#listener(transfer)))
+          for (const line of lines) take(JSON.parse(line));
         if (deferred < waiting.size) throw new Error("the reply is incomplete");
         // As many replies as did fit are likely to fit again. The number falls each time, so the repeats end.
         rest = { type: "unserved", maxCalls: members.length - deferred || 1, mayHaveRun: false };
@@ -152,6 +167,10 @@ export class Requests {
     // Once can be chance, as when a load balancer has a dead node.
     if (this.#failed.get(url)) goSingly();
     else this.#failed.set(url, SUSPECTED);
+  }
+
+  #listener(transfer: Transfer): () => void {
+    return () => void (transfer.heardAt = this.#network.environment.now());
   }
 
   /** Calls the function without a receiver, as the global `fetch` of browsers and Workers requires. */

@@ -3,7 +3,7 @@
  *
  * A node that hangs looks the same as one that is slow or is waiting for a lock. So silence starts a further attempt at
  * the next address, and the earlier attempts go on. All attempts carry the same idempotency key, so they take effect
- * once.
+ * once. `Traffic` tells silence from a slow transfer or a long queue, which a further attempt would only make slower.
  * @module
  */
 
@@ -16,9 +16,10 @@ import { MAX_CALL_MS } from "./checks.ts";
 import type { ClusterChoice } from "./cluster-choice.ts";
 import { Cohort, type Cohorts } from "./cohort.ts";
 import { authorizationOf } from "./credential.ts";
-import type { Cancellation, Requests } from "./requests.ts";
+import type { OpenAttempt, Requests } from "./requests.ts";
 import type { Answered, Failure, ReplyHeaders } from "./responses.ts";
 import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
+import type { Traffic, Transfer } from "./traffic.ts";
 
 /**
  * The settings of an edge client. They include no I/O object, so the requests of a Cloudflare Worker can share them.
@@ -30,6 +31,7 @@ export interface Settings {
   readonly cluster: ClusterChoice;
   readonly cohorts: Cohorts;
   readonly requests: Requests;
+  readonly traffic: Traffic;
   /** The most calls in one request. */
   readonly maxCalls: number;
   readonly timeoutMs: number;
@@ -74,6 +76,8 @@ const MIN_KEY_TTL_MS = 300_000;
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
 const MAX_SILENCE_DOUBLINGS = 3;
+/** How often in each `silenceMs` a call asks again whether it may start a further attempt. */
+const HEDGE_POLLS = 4;
 
 /** @throws {MachineError | ViewstampError} or the reason of the signal */
 export function send(settings: Settings, call: Call): Promise<Answer> {
@@ -88,9 +92,10 @@ class Attempts {
   readonly #resolve: (answer: Answer) => void;
   readonly #reject: (error: unknown) => void;
   readonly #elapsed: Stopwatch;
+  readonly #deadline: number;
   readonly #firstNode: number;
   readonly #acks: readonly Ack[];
-  readonly #open: Set<Cancellation> = new Set();
+  readonly #open: Set<OpenAttempt> = new Set();
   /** Why each address that was tried has not answered. */
   readonly #reasons: Map<string, string> = new Map();
   /** The addresses that lead to a cluster other than the client's. */
@@ -100,9 +105,12 @@ class Attempts {
   #started = 0;
   #failed = 0;
   #silent = 0;
-  #unauthorized = 0;
   /** Those that were sent and may have taken effect. */
   #undecided = 0;
+  /** The attempts that had begun when a node first refused the credential. */
+  #outdated: ReadonlySet<OpenAttempt> | undefined;
+  /** The time up to which the open attempts have last been found not to be silent. */
+  #busyUntil: number = -Infinity;
   /** Set while this call asks the addresses for their clusters. */
   #survey: Timer | undefined;
   #maxCalls: number;
@@ -119,6 +127,7 @@ class Attempts {
     this.#reject = reject;
     this.#maxCalls = call.cohort ? settings.maxCalls : 1;
     this.#elapsed = startStopwatch(settings.environment);
+    this.#deadline = settings.environment.now() + call.timeoutMs;
     this.#firstNode = call.node ?? settings.cluster.primary ?? Math.floor(cohort.random * settings.urls.length);
     this.#acks = call.key === undefined ? [] : settings.acks.take();
   }
@@ -140,7 +149,7 @@ class Attempts {
     const maxOpen = urls.length > 1 ? 3 : 2;
     const [oldest] = open;
     if (oldest && open.size >= maxOpen) this.#cancel(oldest);
-    const attempt: Cancellation = {};
+    const attempt: OpenAttempt = {};
     this.#silent = open.size === 0 ? 0 : this.#silent + 1;
     open.add(attempt);
     if (this.#started === 1) cluster.avoid(this.#firstNode);
@@ -149,24 +158,55 @@ class Attempts {
     this.#ask(node, attempt).catch((error) => attempt.isCancelled || this.#fail(error));
   }
 
-  #cancel(attempt: Cancellation): void {
+  #cancel(attempt: OpenAttempt): void {
     this.#open.delete(attempt);
     attempt.isCancelled = true;
     attempt.onCancel?.();
   }
 
   /** The calls of a cohort that wait equally long before the same attempt share the timer. */
-  #startAfter(ms: number): void {
+  #startAfter(ms: number, name: string = `${ms}`): void {
     this.#next?.cancel();
     this.#next = this.#cohort.share<void>(
-      `${this.#started} ${ms}`,
+      `${this.#started} ${name}`,
       (done) => this.#settings.environment.setTimer(ms, done),
-      () => this.#start(),
+      () => this.#startIfSilent(),
     );
   }
 
+  /** Calls without a cohort are about locks or streams. They wait on purpose or must not be late, so load is ignored. */
+  #startIfSilent(): void {
+    const { environment, silenceMs, traffic } = this.#settings;
+    const transfers = [...this.#open].flatMap(({ transfer }) => transfer ?? []);
+    const busyUntil = Math.max(...transfers.map((transfer) => this.#busyUntilOf(transfer)));
+    const leftMs = busyUntil + silenceMs - environment.now();
+    if (busyUntil > this.#busyUntil && leftMs > 0) {
+      this.#busyUntil = busyUntil;
+      this.#startAfter(leftMs, `after ${busyUntil}`);
+    } else if (transfers.length === 0 || !this.#call.cohort || traffic.takeHedge()) this.#start();
+    else this.#startAfter(silenceMs / HEDGE_POLLS);
+  }
+
+  /** The time from which a request counts as silent, if that is later than its start. */
+  #busyUntilOf(transfer: Transfer): number {
+    const { traffic } = this.#settings;
+    const { sentAt, heardAt = -Infinity } = transfer;
+    // Half of the call's time is kept for another node, because this one may be dead.
+    const uploadMs = Math.min(traffic.uploadMs(transfer) * 2 ** this.#silent, (this.#deadline - sentAt) / 2);
+    const movedAt = this.#call.cohort ? traffic.queueMovedAt(transfer) : -Infinity;
+    return Math.max(heardAt, movedAt, uploadMs > 0 ? sentAt + uploadMs : -Infinity);
+  }
+
+  /** Only an answer of the cluster counts, because a proxy reports an outage at once. */
+  #answered({ transfer }: OpenAttempt): void {
+    const { traffic } = this.#settings;
+    if (!this.#call.cohort || transfer === undefined) return;
+    traffic.answered(transfer);
+    if ([...this.#open].some((other) => (other.transfer?.number ?? Infinity) < transfer.number)) traffic.hedgeHelped();
+  }
+
   /** Rejects with the error that ends the call. */
-  async #ask(node: number, attempt: Cancellation): Promise<void> {
+  async #ask(node: number, attempt: OpenAttempt): Promise<void> {
     const { urls, cluster, credential, environment, requests } = this.#settings;
     const { method, path, body, timeoutMs } = this.#call;
     const url = urls[node] as string;
@@ -188,18 +228,19 @@ class Attempts {
       headers: keyHeaders(this.#call, this.#acks),
       body: body?.(),
       maxCalls: this.#maxCalls,
-      cancellation: attempt,
+      open: attempt,
     });
     if ("mayHaveRun" in verdict && !verdict.mayHaveRun) this.#undecided--;
     if (attempt.isCancelled) return;
     this.#open.delete(attempt);
+    if (verdict.type === "answer" || verdict.type === "refusal") this.#answered(attempt);
     if (verdict.type === "refusal") throw verdict.error;
     if (verdict.type === "unserved") {
       this.#maxCalls = verdict.maxCalls;
       return this.#start(node);
     }
     if (verdict.type === "misdirected" && !isChosen) return this.#choose(node, url, verdict.clusterId, authorization);
-    if (verdict.type !== "answer") return this.#retryOrThrow(verdict, url, sinceSent);
+    if (verdict.type !== "answer") return this.#retryOrThrow(verdict, attempt, url, sinceSent);
     cluster.served(node, verdict.headers);
     const wasRetried = this.#started > 1 || this.#undecided > 1;
     this.#succeed({ headers: verdict.headers, node, sinceSent, wasRetried, ...verdict.answer });
@@ -225,7 +266,7 @@ class Attempts {
     });
   }
 
-  #retryOrThrow(failure: Failure, url: string, sinceSent: Stopwatch): void {
+  #retryOrThrow(failure: Failure, attempt: OpenAttempt, url: string, sinceSent: Stopwatch): void {
     const { urls, credential, silenceMs } = this.#settings;
     if (failure.type === "error") throw this.#errorOf(failure.code, failure.reason, failure.cause);
     if (failure.type === "misdirected") this.#foreign.add(url);
@@ -235,7 +276,8 @@ class Attempts {
     }
     if (failure.type === "unauthorized") {
       // A credential can expire on the way or during a wait, and a function then gives a fresh one.
-      const mayHaveExpired = this.#unauthorized++ === 0 || sinceSent() > silenceMs;
+      this.#outdated ??= new Set([attempt, ...this.#open]);
+      const mayHaveExpired = this.#outdated.has(attempt) || sinceSent() > silenceMs;
       if (typeof credential !== "function" || !mayHaveExpired) throw this.#errorOf(failure.code, failure.reason);
     }
     if (failure.type === "untrusted") {

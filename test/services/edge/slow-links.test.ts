@@ -1,0 +1,162 @@
+// Law: the edge client sends a call again only if its node is silent. A slow link or a long queue is no silence, and a
+// dead node is left after `silenceMs`. The nodes and the link are models on virtual time.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { edgeClient } from "../../../src/entry/edge.ts";
+import { BATCH_REPLY_TYPE } from "../../../src/kernel/client/http/batches.ts";
+import { systemClock } from "../../../src/kernel/time/clock.ts";
+import { SeededRandom } from "../../../src/kernel/util/random.ts";
+import { SEED, sample } from "../../harness/seeds.ts";
+import { VirtualClock } from "../../harness/virtual-clock.ts";
+
+const realClock = { ...systemClock };
+test.after.each(() => void Object.assign(systemClock, realClock));
+
+const PIECE = 20_000;
+
+/**
+ * All requests share a link of `bytesPerMs`. The cluster serves one call in `callMs`, after a stall of `stallMs`. A
+ * call's input is the length of its reply, and some padding.
+ */
+function world({ bytesPerMs = Infinity, callMs = 0, stallMs = 0, intercept = () => {}, ...options } = {}) {
+  const clock = new VirtualClock();
+  const now = () => clock.now();
+  Object.assign(systemClock, { now, wallNow: now, setTimer: clock.setTimer.bind(clock), random: () => 0 });
+  // Whole steps of 10 ms keep the number of timers small.
+  const steps = new Map<number, Promise<void>>();
+  const until = (at: number) =>
+    steps.getOrInsertComputed(10 * Math.ceil(at / 10), (step) => new Promise((resolve) => clock.at(step, resolve)));
+  let [linkFreeAt, clusterFreeAt, sentCalls] = [0, stallMs, 0];
+  const cross = (bytes: number) => until((linkFreeAt = Math.max(linkFreeAt, now() - 10) + bytes / bytesPerMs));
+  const serve = async (body: string) => {
+    await until((clusterFreeAt = Math.max(clusterFreeAt, now()) + callMs));
+    return "x".repeat(JSON.parse(body)[0]);
+  };
+  async function* download(texts: Promise<string>[], signal: AbortSignal) {
+    for (const text of texts) {
+      const bytes = new TextEncoder().encode(await text);
+      for (let at = 0; at < bytes.length && !signal.aborted; at += PIECE) {
+        const piece = bytes.subarray(at, at + PIECE);
+        await cross(piece.length);
+        yield piece;
+      }
+    }
+  }
+  const fetch = async (url: string, init) => {
+    const { body, signal } = init;
+    const calls = url.endsWith("/batch") ? JSON.parse(body).calls : undefined;
+    sentCalls += calls?.length ?? 1;
+    const instead = intercept(url, init);
+    if (instead !== undefined) return instead;
+    for (let left = body.length; left > 0; left -= PIECE) {
+      signal.throwIfAborted();
+      await cross(Math.min(left, PIECE));
+    }
+    const lineOf = async ({ body }, index) =>
+      `${JSON.stringify({ index, status: 200, headers: {}, body: await serve(body) })}\n`;
+    const texts = calls?.map(lineOf) ?? [serve(body).then(JSON.stringify)];
+    const headers = { "content-type": calls ? BATCH_REPLY_TYPE : "application/json" };
+    return new Response(ReadableStream.from(download(texts, signal)), { headers });
+  };
+  const machine = edgeClient({ cluster: "a:1, b:1, c:1", fetch, ...options }).machine("m");
+  const call = (upBytes = 0, downBytes = 0) => {
+    const began = now();
+    return machine.echo([downBytes, "x".repeat(upBytes)]).then(
+      (reply) => (reply.length === downBytes ? now() - began : "a wrong reply"),
+      ({ code }) => code,
+    );
+  };
+  /** The milliseconds that each call took, or its error. */
+  const run = async (calls: Promise<unknown>[]) => {
+    await clock.advance(60_000);
+    return Promise.all(calls);
+  };
+  return { call, run, until, sent: () => sentCalls };
+}
+
+const times = (length: number, make) => Array.from({ length }, make);
+const hang = () => new Promise(() => {});
+const hangsAtA = (url: string) => (url.startsWith("http://a") ? hang() : undefined);
+const BATCHING = { credential: "" };
+
+function assertAllWithin(outcomes: unknown[], ms: number, what = ""): void {
+  assert.equal(outcomes.filter((one) => !(one <= ms)).slice(0, 3), [], what);
+}
+
+test("an upload of 6 MB through 500 kB/s is sent once", async () => {
+  const { call, run, sent } = world({ bytesPerMs: 500 });
+  assertAllWithin(await run([call(6e6)]), 12_100);
+  assert.is(sent(), 1);
+});
+
+test("generated transfers that fit their link are sent once, alone, side by side and in batches", async () => {
+  const random = new SeededRandom(SEED);
+  const pick = (items) => items[Math.floor(random.next() * items.length)];
+  for (let round = 0; round < sample(10, 60); round++) {
+    const [bytesPerMs, count, ms] = [pick([110, 200, 500]), pick([1, 2, 5]), pick([1500, 4000, 12_000])];
+    const [isUpload, options] = [pick([true, false]), pick([{}, BATCHING])];
+    const what = JSON.stringify({ bytesPerMs, count, ms, isUpload, options });
+    const { call, run, sent } = world({ bytesPerMs, ...options });
+    const bytes = Math.floor((bytesPerMs * ms) / count);
+    assertAllWithin(await run(times(count, () => (isUpload ? call(bytes) : call(0, bytes)))), ms + 200, what);
+    assert.is(sent(), count, what);
+  }
+});
+
+test("a cluster that works off a long queue gets each call once, and few more if it stalls first", async () => {
+  for (const options of [{}, BATCHING])
+    for (const [stallMs, most] of [
+      [0, 1000],
+      [2500, 1256],
+    ]) {
+      const { call, run, sent } = world({ callMs: 8, stallMs, ...options });
+      assertAllWithin(await run(times(1000, () => call())), stallMs + 8100);
+      assert.ok(sent() <= most, `${sent()} calls after a stall of ${stallMs} ms`);
+    }
+});
+
+test("small calls leave a dead node after silenceMs, and a crowd of them a quarter of that later", async () => {
+  for (const options of [{}, BATCHING])
+    for (const [count, ms] of [
+      [1, 1000],
+      [128, 1000],
+      [600, 1250],
+    ]) {
+      const { call, run } = world({ intercept: hangsAtA, ...options });
+      assertAllWithin(await run(times(count, () => call())), ms);
+    }
+});
+
+test("a lost call is sent again after silenceMs, although a download goes on and later calls are answered", async () => {
+  let requests = 0;
+  const { call, run, until } = world({ bytesPerMs: 500, intercept: () => (++requests === 2 ? hang() : undefined) });
+  const download = call(0, 3e6);
+  const [lost, ...later] = times(20, (_, index) => until(100 * (index + 1)).then(() => call()));
+  const [lostMs] = await run([lost, download, ...later]);
+  assertAllWithin([lostMs], 1200);
+});
+
+test("a large upload leaves a dead node in time, and a download one that dies halfway", async () => {
+  const upload = world({ intercept: hangsAtA });
+  assertAllWithin(await upload.run([upload.call(9e6)]), 16_000);
+  const begun = () => new Response(new ReadableStream({ start: (stream) => stream.enqueue(Uint8Array.of(34)) }));
+  const download = world({
+    intercept: (url) => (url.startsWith("http://a") ? download.until(700).then(begun) : undefined),
+  });
+  assert.equal(await download.run([download.call(0, 100)]), [1700]);
+});
+
+test("a call waits for its new credential although two nodes refuse the old one at once", async () => {
+  let isRotated = false;
+  const refusal = () => {
+    isRotated = true;
+    return Response.json({ code: "Unauthorized", message: "unknown secret" }, { status: 401 });
+  };
+  const { call, run, until } = world({
+    credential: () => (isRotated ? until(2500).then(() => "new") : "old"),
+    intercept: (_, { headers }) => (headers.authorization.endsWith("old") ? until(1500).then(refusal) : undefined),
+  });
+  assertAllWithin(await run([call()]), 2600);
+});
+
+test.run();
