@@ -19,7 +19,7 @@ import { authorizationOf } from "./credential.ts";
 import type { OpenAttempt, Requests } from "./requests.ts";
 import type { Answered, Failure, ReplyHeaders } from "./responses.ts";
 import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
-import type { Traffic, Transfer } from "./traffic.ts";
+import type { Hedge, Traffic, Transfer } from "./traffic.ts";
 
 /**
  * The settings of an edge client. They include no I/O object, so the requests of a Cloudflare Worker can share them.
@@ -77,7 +77,7 @@ const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 2000;
 const MAX_SILENCE_DOUBLINGS = 3;
 /** How often in each `silenceMs` a call asks again whether it may start a further attempt. */
-const HEDGE_POLLS = 4;
+const HEDGE_POLLS = 10;
 
 /** @throws {MachineError | ViewstampError} or the reason of the signal */
 export function send(settings: Settings, call: Call): Promise<Answer> {
@@ -113,6 +113,8 @@ class Attempts {
   #busyUntil: number = -Infinity;
   /** Set while this call asks the addresses for their clusters. */
   #survey: Timer | undefined;
+  #hedge: Hedge | undefined;
+  #first: OpenAttempt | undefined;
   #maxCalls: number;
   #limit: Timer | undefined;
   #next: Timer | undefined;
@@ -152,6 +154,7 @@ class Attempts {
     const attempt: OpenAttempt = {};
     this.#silent = open.size === 0 ? 0 : this.#silent + 1;
     open.add(attempt);
+    this.#first ??= attempt;
     if (this.#started === 1) cluster.avoid(this.#firstNode);
     node ??= (this.#firstNode + this.#started++) % urls.length;
     this.#startAfter(backoffMs(silenceMs, this.#silent, { maxDoublings: MAX_SILENCE_DOUBLINGS }));
@@ -183,7 +186,8 @@ class Attempts {
     if (busyUntil > this.#busyUntil && leftMs > 0) {
       this.#busyUntil = busyUntil;
       this.#startAfter(leftMs, `after ${busyUntil}`);
-    } else if (transfers.length === 0 || !this.#call.cohort || traffic.takeHedge()) this.#start();
+    } else if (transfers.length === 0 || !this.#call.cohort || (this.#hedge ??= traffic.takeHedge(this.#deadline)))
+      this.#start();
     else this.#startAfter(silenceMs / HEDGE_POLLS);
   }
 
@@ -198,11 +202,12 @@ class Attempts {
   }
 
   /** Only an answer of the cluster counts, because a proxy reports an outage at once. */
-  #answered({ transfer }: OpenAttempt): void {
+  #answered(attempt: OpenAttempt): void {
+    const { transfer } = attempt;
     const { traffic } = this.#settings;
     if (!this.#call.cohort || transfer === undefined) return;
     traffic.answered(transfer);
-    if ([...this.#open].some((other) => (other.transfer?.number ?? Infinity) < transfer.number)) traffic.hedgeHelped();
+    if (this.#hedge) traffic.endHedge(this.#hedge, attempt !== this.#first);
   }
 
   /** Rejects with the error that ends the call. */
@@ -318,6 +323,7 @@ class Attempts {
   }
 
   #fail(error: unknown): void {
+    if (this.#hedge) this.#settings.traffic.endHedge(this.#hedge, false);
     this.#end(this.#acks);
     this.#reject(error);
   }

@@ -16,20 +16,28 @@ export interface Transfer {
   heardAt?: number;
 }
 
+/** A call's right to further attempts beside its silent ones. It expires, because a Worker may end in mid-call. */
+export interface Hedge {
+  until: number;
+}
+
 const LARGE_CHARACTERS = 16_000;
 /** `fetch` does not report an upload's progress, so we assume a slow home line. */
 const CHARACTERS_PER_MS = 100;
-/** How many calls may start a further attempt in each `silenceMs`, until such an attempt has helped. */
-const MAX_HEDGES = MAX_BATCH_CALLS;
+/** How many calls may hedge at a time. An overloaded cluster can be wholly silent for long. */
+const MAX_HEDGES = 2 * MAX_BATCH_CALLS;
+/** A hedge that has not helped counts for this many times `silenceMs` after its call has ended. */
+const WASTED_SILENCES = 4;
 
 export class Traffic {
   readonly #now: () => number;
   readonly #silenceMs: number;
   /** The recent answers, without those that a newer answer to an earlier request has made needless. */
   readonly #answers: { readonly number: number; readonly at: number }[] = [];
+  readonly #hedges: Set<Hedge> = new Set();
+  #sweptAt: number = -Infinity;
   #requests = 0;
   #openCharacters = 0;
-  #hedges: { readonly until: number; left: number } = { until: -Infinity, left: 0 };
 
   constructor(now: () => number, silenceMs: number) {
     this.#now = now;
@@ -66,18 +74,22 @@ export class Traffic {
     return this.#answers.findLast((answer) => answer.number <= number)?.at ?? -Infinity;
   }
 
-  /** Whether a call may start a further attempt now. An overloaded cluster can be wholly silent for a while. */
-  takeHedge(): boolean {
-    if (this.#now() >= this.#hedges.until) this.#allow(MAX_HEDGES);
-    return this.#hedges.left-- > 0;
+  /** `undefined` if too many calls hedge already. */
+  takeHedge(until: number): Hedge | undefined {
+    const now = this.#now();
+    if (this.#hedges.size >= MAX_HEDGES && now >= this.#sweptAt + this.#silenceMs) {
+      this.#sweptAt = now;
+      for (const hedge of this.#hedges) if (hedge.until <= now) this.#hedges.delete(hedge);
+    }
+    if (this.#hedges.size >= MAX_HEDGES) return undefined;
+    const hedge = { until };
+    this.#hedges.add(hedge);
+    return hedge;
   }
 
-  /** A further attempt was answered before an earlier one. So the silence is no overload, and all calls may follow. */
-  hedgeHelped(): void {
-    this.#allow(Infinity);
-  }
-
-  #allow(left: number): void {
-    this.#hedges = { until: this.#now() + this.#silenceMs, left };
+  /** Behind a dead node each hedge helps, and the next call follows at once. Under overload few do. */
+  endHedge(hedge: Hedge, hasHelped: boolean): void {
+    if (hasHelped) this.#hedges.delete(hedge);
+    else hedge.until = this.#now() + WASTED_SILENCES * this.#silenceMs;
   }
 }

@@ -6,6 +6,7 @@ import { PendingAcks } from "../../../src/services/edge/acks.ts";
 import { ClusterChoice } from "../../../src/services/edge/cluster-choice.ts";
 import { requestLock } from "../../../src/services/edge/locks.ts";
 import { Requests } from "../../../src/services/edge/requests.ts";
+import { Traffic } from "../../../src/services/edge/traffic.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { until } from "../../harness/until.ts";
@@ -24,6 +25,7 @@ const PATIENT = { silenceMs: 60_000 };
 function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, callback, send = fetch) {
   const urls = cluster.urls.map((url) => url.replace("ws", "http"));
   const environment = { ...systemClock, ...clocks };
+  const traffic = new Traffic(environment.now, PATIENT.silenceMs);
   const settings = {
     urls,
     credential: "",
@@ -33,7 +35,8 @@ function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, call
     environment,
     acks: new PendingAcks(),
     cluster: new ClusterChoice(urls),
-    requests: new Requests({ fetch: send, environment }),
+    requests: new Requests({ fetch: send, environment }, traffic),
+    traffic,
   };
   return requestLock(settings, "a", { ttlMs }, callback);
 }

@@ -108,19 +108,20 @@ test("a cluster that works off a long queue gets each call once, and few more if
     for (const [stallMs, most] of [
       [0, 1000],
       [2500, 1256],
+      [12_000, 1768],
     ]) {
       const { call, run, sent } = world({ callMs: 8, stallMs, ...options });
-      assertAllWithin(await run(times(1000, () => call())), stallMs + 8100);
+      assertAllWithin(await run(times(1000, () => call())), stallMs + 8 * most + 100);
       assert.ok(sent() <= most, `${sent()} calls after a stall of ${stallMs} ms`);
     }
 });
 
-test("small calls leave a dead node after silenceMs, and a crowd of them a quarter of that later", async () => {
+test("small calls leave a dead node after silenceMs, and a crowd of them little later", async () => {
   for (const options of [{}, BATCHING])
     for (const [count, ms] of [
       [1, 1000],
-      [128, 1000],
-      [600, 1250],
+      [256, 1000],
+      [600, 1200],
     ]) {
       const { call, run } = world({ intercept: hangsAtA, ...options });
       assertAllWithin(await run(times(count, () => call())), ms);
