@@ -46,6 +46,7 @@ import { digestOf, hasIndexes } from "./state.ts";
 import { isSystem } from "./system.ts";
 import { answerAboutTables } from "./table-listing.ts";
 import { TableState } from "./table-state.ts";
+import { Ticking } from "./ticking.ts";
 
 /**
  * Prepares one or more machines for replication, each with its empty state.
@@ -75,6 +76,7 @@ export class Combination implements ReplicatedMachine {
   readonly #maxReplyBytes: number;
   readonly memory: CombinedMemory;
   readonly quotaPolicy: QuotaPolicy;
+  readonly ticking: Ticking;
 
   constructor(machines: readonly AnyMachine[], hooks: MachineHooks) {
     const services = machines.find(isSystem) ?? NO_SERVICES;
@@ -95,6 +97,7 @@ export class Combination implements ReplicatedMachine {
     this.#maxReplyBytes = hooks.maxReplyBytes ?? DEFAULT_MAX_REPLY_BYTES;
     this.memory = new CombinedMemory(router, services);
     this.quotaPolicy = services.quota(this.memory);
+    this.ticking = new Ticking(router, services);
     this.#front = services.intercept(router, () => router.find(SYSTEM_MACHINE));
     this.#services = services;
   }

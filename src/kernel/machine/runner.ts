@@ -5,7 +5,16 @@
  */
 
 import type { Call } from "../protocol/calls.ts";
-import type { Applied, EntryContext, Gauge, MachineWork, Notice, Stopwatch, Tick } from "../protocol/machine.ts";
+import type {
+  Applied,
+  EntryContext,
+  Gauge,
+  MachineWork,
+  Notice,
+  Stopwatch,
+  Tick,
+  TickNeed,
+} from "../protocol/machine.ts";
 import type { Callee } from "../protocol/machine-memory.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { AnyMachine } from "./definition.ts";
@@ -92,6 +101,10 @@ export class MachineRunner extends MachineInstance {
   nextDeadline(calendarOffset: number | undefined): number | undefined {
     const minDelayMs = Math.floor(TICK_SPACING * this.#lastTickMs);
     return this.#timeHook("deadline", () => this.ticks.nextDeadline(calendarOffset, minDelayMs));
+  }
+
+  tickNeed(now: number, calendarOffset: number | undefined): TickNeed {
+    return this.#timeHook("deadline", () => this.ticks.need(now, calendarOffset));
   }
 
   gauges(now: number, calendarOffset: number | undefined): readonly Gauge[] {

@@ -19,6 +19,8 @@ export interface Services {
   readonly intercept: (inner: Executor & Participants, own: () => Running | undefined) => Executor;
   /** For one of those commands: the command that it wraps, or else its `Hints.overhead`. The input is unchecked. */
   readonly contentOf: (input: unknown) => Uint8Array | number;
+  /** The system machine's commands that can run a handler of a user's machine, by name. */
+  readonly wrappers: ReadonlyMap<string, { readonly endsSessions: boolean }>;
   readonly quota: (source: QuotaSource) => QuotaPolicy;
   /** Without it, `ctx.addJob` fails. */
   readonly outboxes: Outboxes | undefined;
@@ -31,6 +33,7 @@ export interface Services {
 export const NO_SERVICES: Services = {
   intercept: (inner) => inner,
   contentOf: () => 0,
+  wrappers: /* @__PURE__ */ new Map(),
   quota: () => PLAIN_POLICY,
   outboxes: undefined,
   releasedMachines: [],

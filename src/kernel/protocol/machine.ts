@@ -247,6 +247,22 @@ export interface MachineClocks {
   readonly countsOutages: boolean;
   /** The machines whose `tick` has thrown and is not due again at `now`. Empty while ticks cannot leave any out. */
   backingOff(now: number, calendarOffset?: number): readonly string[];
+  readonly ticking: TickingMachines;
+}
+
+/**
+ * Whether a machine's next handler must wait for a tick. A machine is `exempt` if it is built in or has no `tick`, or
+ * if its `tick` has thrown, waits for its queues, or has left the deadline in the past.
+ */
+export type TickNeed = "due" | "notDue" | "exempt";
+
+/** The users' machines that have a `tick`. Nothing here throws or changes the state. */
+export interface TickingMachines {
+  /** Those whose handlers this command can run. */
+  reachedBy(command: Uint8Array): readonly string[];
+  /** Those whose handlers the end of a session runs. */
+  readonly reachedByEnd: readonly string[];
+  needOf(name: string, now: number, calendarOffset: number | undefined): TickNeed;
 }
 
 /** What keeps subscribers, watchers and waiting sessions up to date. */

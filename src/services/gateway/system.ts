@@ -11,9 +11,11 @@ import type { SystemState } from "../../kernel/machine/system.ts";
 import { systemMachine } from "../../kernel/machine/system.ts";
 import { CommitExecutor } from "../commit/executor.ts";
 import { JOB_CARRIER } from "../jobs/machine/carrier.ts";
+import { JOB_CALL } from "../jobs/machine/journal/calls.ts";
 import { knownFault } from "../jobs/machine/known-fault.ts";
 import { JOB_OUTBOXES } from "../jobs/machine/outbox.ts";
 import { batchMemory } from "../jobs/machine/quota/costs.ts";
+import { GATEWAY_CALL } from "./calls.ts";
 import { Gateway } from "./gateway.ts";
 import { quotaOfServices } from "./quota.ts";
 import { GatewayState, restoration, slicesOf } from "./state.ts";
@@ -25,6 +27,10 @@ const SERVICES: Services = {
     const { body } = Object(input);
     return body instanceof Uint8Array ? body : batchMemory(input);
   },
+  wrappers: /* @__PURE__ */ new Map([
+    [GATEWAY_CALL, { endsSessions: true }],
+    [JOB_CALL, { endsSessions: false }],
+  ]),
   quota: quotaOfServices,
   outboxes: JOB_OUTBOXES,
   // Users' machines may have the names of the other built-in ones.

@@ -2,7 +2,7 @@
  * Executes one machine's ticks, and tells when the next one is due.
  * @module
  */
-import type { EntryContext, Notice, Tick } from "../../protocol/machine.ts";
+import type { EntryContext, Notice, Tick, TickNeed } from "../../protocol/machine.ts";
 import type { MachineInstance } from "./instance.ts";
 import { beginStep, handlersDate, openOutbox, runChangingHook, runReadingHook } from "./steps.ts";
 
@@ -10,6 +10,8 @@ export class Ticks {
   readonly #machine: MachineInstance;
   /** The replicated time of the last call of `tick`. */
   #tickedAt = 0;
+  /** Whether the deadline has been in the past ever since that call. */
+  #isBehind = false;
 
   constructor(machine: MachineInstance) {
     this.#machine = machine;
@@ -39,7 +41,19 @@ export class Ticks {
     if (due === undefined || due > context.now) return [];
     const step = beginStep(machine, context, "");
     this.#tickedAt = context.now;
-    return runChangingHook(machine, "tick", context, (state) => parts.tick?.(state, step), openOutbox(machine, "tick"));
+    const outbox = openOutbox(machine, "tick");
+    const notices = runChangingHook(machine, "tick", context, (state) => parts.tick?.(state, step), outbox);
+    this.#isBehind = machine.isUsers;
+    if (this.#isBehind) this.#presentDeadline(context.calendarOffset);
+    return notices;
+  }
+
+  /** A tick before each command would make commands wait for a machine's whole backlog, or for its failures. */
+  need(now: number, calendarOffset: number | undefined): TickNeed {
+    const due = this.#presentDeadline(calendarOffset);
+    if (this.hasFailed || this.#isBehind) return "exempt";
+    if (due === undefined) return this.whyHeld === undefined ? "notDue" : "exempt";
+    return due <= now ? "due" : "notDue";
   }
 
   /**
@@ -47,7 +61,7 @@ export class Ticks {
    */
   nextDeadline(calendarOffset: number | undefined, minDelayMs: number): number | undefined {
     const { hooks } = this.#machine.faults;
-    const due = this.#ownDeadline(calendarOffset);
+    const due = this.#presentDeadline(calendarOffset);
     const delayMs = hooks.tickDelayMs;
     // A command, or the failed tick itself, has cleared the deadline. No further tick will run, so the reported problem
     // is cleared here.
@@ -63,6 +77,13 @@ export class Ticks {
     const step = beginStep(this.#machine, context, "");
     faults.guard("drop", context.viewstamp, () => account.onTick?.(state, body, step));
     return step.end();
+  }
+
+  /** Reads the deadline between steps, and notes when the machine has caught up. */
+  #presentDeadline(calendarOffset: number | undefined): number | undefined {
+    const due = this.#ownDeadline(calendarOffset);
+    if (due === undefined || due > this.#tickedAt) this.#isBehind = false;
+    return due;
   }
 
   /** The earlier of the machine's two deadlines, in replicated time. */

@@ -220,6 +220,7 @@ export class Serving {
     const verdict = this.#checkCommand(live, message);
     if (isRefusal(verdict)) return verdict;
     live.lastAppended = message.number;
+    if (!message.skip) this.timeEntries.tickBefore(this.#node.state.machine.ticking.reachedBy(message.body), now);
     const entry = this.#append(
       message.skip ? "skip" : "command",
       message.skip ? EMPTY : message.body,
@@ -586,6 +587,7 @@ export class Serving {
     };
     const entry = makeEntry(fields, subject !== undefined && this.#logsSubjects ? subjectPrefix(subject) : undefined);
     this.#pendingBytes += entry.bytes.length;
+    if (kind === "tick" || kind === "upgrade") this.timeEntries.appendedForAll(entry.seqno);
     this.#leadership.append(entry, now);
     return entry;
   }
@@ -593,6 +595,7 @@ export class Serving {
   #appendEnd(live: LiveSession, body: Uint8Array, now: number): Entry {
     assert(!live.ending, "a view ends a session once");
     live.ending = true;
+    this.timeEntries.tickBefore(this.#node.state.machine.ticking.reachedByEnd, now);
     return this.#append("end", body, now, live.session.opened);
   }
 

@@ -4,6 +4,7 @@
  * @module
  */
 import { encodeValue } from "../../protocol/codec/values.ts";
+import type { TickNeed } from "../../protocol/machine.ts";
 import { hasFeature } from "../../protocol/machine-versions.ts";
 import { downtimeBetween, type UptimeReading, type UptimeTick } from "../../protocol/uptime.ts";
 import type { ClockPoll } from "../calendar/clock-poll.ts";
@@ -42,6 +43,12 @@ export class TimeEntries {
   #loggedUptime: UptimeReading | undefined | "nothing" = "nothing";
   /** The machines' next deadline in replicated time, as of this executed entry. */
   #deadline: { readonly seqno: number; readonly time: number | undefined } = { seqno: -1, time: undefined };
+  /** The replicated time of the last tick that commands can rely on. */
+  #tickedAt: number | undefined;
+  /** By machine, the last command or end of a session that may move its deadline. */
+  readonly #lastSeqnos: Map<string, number> = new Map();
+  /** The last entry that may move the deadline of any machine. */
+  #lastSharedSeqno = 0;
 
   constructor(node: Dependencies, clocks: ClockPoll, append: Appends) {
     this.#node = node;
@@ -67,6 +74,43 @@ export class TimeEntries {
     const { state, time } = this.#node;
     const except = state.machine.backingOff(time.at(now), state.calendarOffset);
     this.#lastTickSeqno = this.#append.write(except.length === 0 ? EMPTY : encodeValue({ except }), now);
+    if (except.length === 0) this.#tickedAt = time.at(now);
+  }
+
+  /** Called for each tick and upgrade. A new date or version can bring a deadline that earlier ticks did not see. */
+  appendedForAll(seqno: number): void {
+    this.#lastSharedSeqno = seqno;
+    this.#tickedAt = undefined;
+  }
+
+  /**
+   * The next entry will run handlers of these machines, which must not see a time past their deadline. An entry that is
+   * not executed yet may have set any deadline, so it counts as one that has passed. A needless tick does nothing.
+   */
+  tickBefore(machines: readonly string[], now: number): void {
+    if (machines.length === 0) return;
+    // Otherwise the pause's entry would come between the tick and the entry.
+    this.logPause(now);
+    const { log, state, time } = this.#node;
+    const present = time.at(now);
+    const isNeeded = this.#tickedAt !== present && machines.some((name) => this.#mayBeDue(name, present));
+    if (isNeeded && hasFeature(state.versions, "tickBackoff")) {
+      const isExempt = (name: string): boolean => this.#needOf(name, present) === "exempt";
+      this.#append.write(encodeValue({ except: state.versions.map(({ name }) => name).filter(isExempt) }), now);
+      this.#tickedAt = present;
+    }
+    for (const name of machines) this.#lastSeqnos.set(name, log.end + 1);
+  }
+
+  #mayBeDue(name: string, present: number): boolean {
+    const need = this.#needOf(name, present);
+    if (need !== "notDue") return need === "due";
+    return Math.max(this.#lastSeqnos.get(name) ?? 0, this.#lastSharedSeqno) > this.#node.state.appliedSeqno;
+  }
+
+  #needOf(name: string, present: number): TickNeed {
+    const { machine, calendarOffset } = this.#node.state;
+    return machine.ticking.needOf(name, present, calendarOffset);
   }
 
   get isCorrectionPending(): boolean {

@@ -83,6 +83,11 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     canWait: (command) => own.canWait(command),
     gauges: (now, calendarOffset) => own.gauges(now, calendarOffset),
     nextDeadline,
+    ticking: {
+      reachedBy: (command) => own.ticking.reachedBy(command),
+      reachedByEnd: own.ticking.reachedByEnd,
+      needOf: (name, now, offset) => run("deadline", () => own.ticking.needOf(name, now, offset)),
+    },
     outstanding: (session) => run("notices", () => own.outstanding(session)),
 
     begin(versions) {
@@ -130,6 +135,8 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
       const due = nextDeadline(context.calendarOffset);
       const { notices } = step("tick", "", context, () => "tick", take);
       const isStalled = due !== undefined && due <= context.now && nextDeadline(context.calendarOffset) === due;
+      // A tick before a command leaves out the machines that are behind.
+      if (isStalled && tick.kind === "due" && tick.except !== undefined) return notices;
       stalledTicks = isStalled ? stalledTicks + 1 : 0;
       if (isStalled && stalledTicks === MAX_STALLED_TICKS) all.tickStalled(due, MAX_STALLED_TICKS);
       return notices;

@@ -1,0 +1,48 @@
+/**
+ * Tells the primary which machines must have their tick before an entry (docs/internals/replication.md). These are the
+ * users' machines with a `tick`. The built-in machines compare their deadlines with the time in each command.
+ * @module
+ */
+import { calleeOf } from "../protocol/calls.ts";
+import type { TickingMachines, TickNeed } from "../protocol/machine.ts";
+import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { tryDecodeCall } from "./interceptor.ts";
+import type { Router } from "./router.ts";
+import type { Services } from "./services.ts";
+
+const NONE: readonly string[] = [];
+
+export class Ticking implements TickingMachines {
+  readonly reachedByEnd: readonly string[];
+  readonly #router: Router;
+  readonly #services: Services;
+  /** Each name, with a list of only that name. Every version counts, because an upgrade may precede the entry. */
+  readonly #alone: ReadonlyMap<string, readonly string[]>;
+
+  constructor(router: Router, services: Services) {
+    const ticking = router.users.filter(({ chain }) => chain.some(({ tick }) => tick));
+    this.reachedByEnd = ticking.filter(({ chain }) => chain.some((one) => one.sessionEnded)).map(({ name }) => name);
+    this.#router = router;
+    this.#services = services;
+    this.#alone = new Map(ticking.map(({ name }) => [name, [name]]));
+  }
+
+  reachedBy(command: Uint8Array): readonly string[] {
+    const callee = this.#alone.size === 0 ? undefined : calleeOf(command);
+    if (callee?.machine !== SYSTEM_MACHINE) return this.#named(callee);
+    const wrapper = this.#services.wrappers.get(callee.name);
+    if (wrapper === undefined) return NONE;
+    const content = this.#services.contentOf(tryDecodeCall(command)?.input);
+    const called = content instanceof Uint8Array ? this.#named(calleeOf(content)) : NONE;
+    return wrapper.endsSessions ? [...called, ...this.reachedByEnd] : called;
+  }
+
+  needOf(name: string, now: number, calendarOffset: number | undefined): TickNeed {
+    if (!this.#alone.has(name)) return "exempt";
+    return this.#router.find(name)?.tickNeed(now, calendarOffset) ?? "notDue";
+  }
+
+  #named(callee: { readonly machine: string } | undefined): readonly string[] {
+    return (callee && this.#alone.get(callee.machine)) ?? NONE;
+  }
+}
