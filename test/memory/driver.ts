@@ -13,6 +13,8 @@ import { withSystem } from "../../src/services/gateway/assembly.ts";
  */
 export const SHAPES = ["short", "long", "mixed"] as const;
 
+const SYSTEM_CALL_VERSIONS = { "~system.commit": COMMIT_LEVELS.commit, "~system.call": COMMIT_LEVELS.jobCalls };
+
 export class Driver {
   readonly machine = replicated(withSystem(builtInMachines));
   session = "1.1";
@@ -65,7 +67,7 @@ export class Driver {
 
   encode(call: string, input: unknown) {
     const [machine, name] = call.split(".");
-    const version = call === "~system.commit" ? COMMIT_LEVELS.commit : versionOf(this.machine.versions, machine);
+    const version = SYSTEM_CALL_VERSIONS[call] ?? versionOf(this.machine.versions, machine);
     return encodeCall(machine, name, input, version);
   }
 

@@ -3,6 +3,7 @@
  * replies are part of the format (docs/internals/messages.md#the-http-gateway).
  * @module
  */
+
 import * as v from "valibot";
 import type { ClientParts } from "../../kernel/machine/definition.ts";
 import type { NamePattern } from "../../kernel/protocol/access.ts";
@@ -10,6 +11,7 @@ import type { Call } from "../../kernel/protocol/calls.ts";
 import type { MachineVersion } from "../../kernel/protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";
 import { type Acquisition, LOCK_MACHINE } from "../locks/machine/messages.ts";
+import { GATEWAY_LEVELS } from "./levels.ts";
 
 /** An `Idempotency-Key`. */
 export interface RetryKey {
@@ -95,16 +97,16 @@ export function acquireCall({ name, mode, how, owner }: Pick<LeaseRequest, "name
 
 /** The lowest version of the system machine that has this command. */
 export function lowestVersionOf(command: GatewayCommand): 1 | 2 | 3 {
-  if (command.type === "commit") return 3;
-  const usesPlainLeases = command.type === "create" || (command.type === "call" && "lease" in command);
+  if (command.type === "commit") return GATEWAY_LEVELS.commit;
+  if (command.type === "create" || (command.type === "call" && "lease" in command)) return GATEWAY_LEVELS.plainLeases;
   const usesBudget = command.key !== undefined && ("budgetBytes" in command.key || "acks" in command.key);
-  return usesPlainLeases || usesBudget ? 2 : 1;
+  return usesBudget ? GATEWAY_LEVELS.answerBudget : GATEWAY_LEVELS.httpGateway;
 }
 
 /** The system machine as a node's own client calls it. */
 export const GATEWAY_MACHINE: MachineVersion & { readonly client: ClientParts } = {
   name: SYSTEM_MACHINE,
-  version: 3,
+  version: GATEWAY_LEVELS.commit,
   client: { lowestVersion: (_, input) => ({ version: lowestVersionOf(input as GatewayCommand), input }) },
 };
 

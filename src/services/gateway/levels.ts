@@ -2,4 +2,6 @@
 export const GATEWAY_LEVELS = {
   httpGateway: 1,
   plainLeases: 2,
+  answerBudget: 2,
+  commit: 3,
 } as const;
