@@ -157,7 +157,12 @@ export class UserReplica {
 
 /** What `UserReplica` needs, from the source of a release. */
 export async function apiOf(folder: string): Promise<Loose> {
-  const files = ["mod.ts", "src/kernel/machine/replicated.ts", "src/services/gateway/assembly.ts"];
+  const files = [
+    "mod.ts",
+    "src/kernel/machine/replicated.ts",
+    "src/services/gateway/assembly.ts",
+    "src/kernel/protocol/machine-versions.ts",
+  ];
   const stdin = {
     contents: files.map((file) => `export * from "./${inLayoutOf(folder, file)}";`).join("\n"),
     resolveDir: folder,
