@@ -1,4 +1,5 @@
-// Reading a plain state that fits its quota never exhausts the heap: the quota counts all that the guards take.
+// No handler exhausts the heap by reading or changing all of a plain state that fits its quota. The quota counts all
+// that the guards take, and what undoes the changes takes at most twice as much again.
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { test } from "uvu";
@@ -6,17 +7,23 @@ import * as assert from "uvu/assert";
 import { commandFor } from "../harness/program.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
-const HEAP_MB = 64;
+const HEAP_MB = 32;
 /** The default quota is a quarter of the heap. */
 const QUOTA_BYTES = (HEAP_MB / 4) * 2 ** 20;
+/** The program's code, which would be a negligible part of a real node's heap. */
+const CODE_MB = 16;
 
-for (const level of [6, 7])
-  test(`the count covers a state whose handler has read all of it, at feature level ${level}`, () => {
+for (const level of [6, 7, 8])
+  test(`every step can read and change all of a state that fills the quota, at feature level ${level}`, () => {
     const [node, ...program] = commandFor(getRuntime("node"), join(root, "test/memory/plain-program.ts"));
-    const output = execFileSync(node, [`--max-old-space-size=${HEAP_MB}`, ...program, `${QUOTA_BYTES}`, `${level}`]);
-    const shares = JSON.parse(`${output}`);
-    console.log(shares.map(([kind, share]) => `${kind} ${share.toFixed(2)}`).join(", "));
-    for (const [kind, share] of shares) assert.ok(share <= 1.25, `${kind} take ${share} times their count`);
+    const limit = `--max-old-space-size=${HEAP_MB + CODE_MB}`;
+    const output = execFileSync(node, [limit, ...program, `${QUOTA_BYTES}`, `${level}`], { encoding: "utf8" });
+    for (const line of output.trim().split("\n")) {
+      const { kind, reading, changing } = JSON.parse(line);
+      const shares = `${kind} take ${reading.toFixed(2)} times their count, and ${changing.toFixed(2)} while they change`;
+      console.log(shares);
+      assert.ok(reading <= 1.25 && changing <= 3.1, shares);
+    }
   });
 
 test.run();

@@ -6,13 +6,14 @@
 import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import type { MachineDigester, SupportedVersions } from "../protocol/machine.ts";
 import { crc32 } from "../util/crc32.ts";
+import { indexesIfHoles } from "../util/holes.ts";
 import { SnapshotRestoration } from "./snapshot.ts";
 
 export function digester(supported: readonly SupportedVersions[]): MachineDigester {
   const digests = new Map<string, number>();
   const add = (name: string, value: unknown): void => {
-    for (const item of Array.isArray(value) ? value : [value]) {
-      const bytes = encodeValue(item, STATE_DEPTH);
+    for (const item of Array.isArray(value) && indexesIfHoles(value) === undefined ? value : [value]) {
+      const bytes = encodeValue(item, STATE_DEPTH, indexesIfHoles);
       digests.set(name, crc32(bytes, 0, bytes.length, digests.get(name)));
     }
   };

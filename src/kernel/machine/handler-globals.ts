@@ -111,7 +111,10 @@ const cloneSlot = /* @__PURE__ */ new Slot<typeof structuredClone>(
   (clone) => (globalThis.structuredClone = clone),
   (real) =>
     ((value: unknown, options: never) =>
-      real(active?.hasProxies?.() === false ? value : withoutProxies(value), options)) as typeof structuredClone,
+      real(
+        active?.hasProxies?.() === false ? value : withoutProxies(value, runningHandler().keepsHoles),
+        options,
+      )) as typeof structuredClone,
 );
 
 const stringifySlot = /* @__PURE__ */ new Slot<typeof JSON.stringify>(

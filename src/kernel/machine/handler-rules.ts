@@ -2,13 +2,12 @@
  * The rules under which users' handlers run. They depend on the feature level, so that an entry replays as it ran.
  * @module
  */
+import type { Keeping } from "../protocol/codec/stored.ts";
 import { FEATURE_LEVELS, NEWEST_FEATURE_LEVEL } from "../protocol/machine-versions.ts";
 
-export interface HandlerRules {
+export interface HandlerRules extends Keeping {
   /** A handler gets the cluster's clock and random numbers, and a failed command leaves a plain state unchanged. */
   readonly isStrict: boolean;
-  /** A stored value reads back as the kind that it was, or the command fails, and any graph can be saved. */
-  readonly keepsKinds: boolean;
   /** A changed row that is not stored fails a command however many rows it has read since. */
   readonly watchesEveryRow: boolean;
   /** The cluster's values also reach `Temporal.Now`, and a library that has kept `Math.random` or `Date.now`. */
@@ -24,6 +23,7 @@ export function rulesAt(level: number): HandlerRules {
   return (BY_LEVEL[level] ??= {
     isStrict: level >= FEATURE_LEVELS.strictHandlers,
     keepsKinds: level >= FEATURE_LEVELS.keptKinds,
+    keepsHoles: level >= FEATURE_LEVELS.keptHoles,
     watchesEveryRow: level >= FEATURE_LEVELS.rowTraps,
     reachesLibraries: level >= FEATURE_LEVELS.keptGlobals,
     undoesMaps: level >= FEATURE_LEVELS.undoOfMaps,

@@ -56,6 +56,7 @@ export class HandlerRun {
     running.rows = rows;
     running.isLenient = !isStrict;
     running.keepsKinds = rules.keepsKinds;
+    running.keepsHoles = rules.keepsHoles;
     if (!isStrict) return;
     const entry = checks?.randomness === false ? undefined : viewstamp;
     replaceGlobals({
@@ -87,7 +88,7 @@ export class HandlerRun {
   /** Keeps the changes, and reports their digest. @throws if they are unusable, and then keeps none */
   commit({ onWrite }: EntryContext): void {
     this.checkRows(this.state);
-    this.#tables?.commit(this.state, this.#rules.keepsKinds);
+    this.#tables?.commit(this.state, this.#rules);
     this.#maps?.commit();
     const digest = this.#tables?.digest ?? this.#transaction?.commit();
     if (digest !== undefined && this.#rules.isStrict) onWrite?.(digest);
@@ -99,6 +100,7 @@ export class HandlerRun {
     running.rows = undefined;
     running.isLenient = false;
     running.keepsKinds = false;
+    running.keepsHoles = false;
     restoreGlobals();
     endTraps();
   }

@@ -169,9 +169,8 @@ export function hasOwnChange({ row, stored }: StoredRow, isStoredLater: (part: o
     if (!isObject(value) || kind === undefined || levels === 0) return value;
     if (isStoredLater(value)) return old;
     const oldChildren = childrenOf(old).values();
-    return fill(exactShellOf(value, kind), value, kind, (child) =>
-      withOldParts(child, oldChildren.next().value, levels - 1),
-    );
+    const withOldChild = (child: unknown): unknown => withOldParts(child, oldChildren.next().value, levels - 1);
+    return fill(exactShellOf(value, kind), value, kind, withOldChild, runningHandler().keepsHoles);
   };
   if (isStoredLater(row as object)) return true;
   return !isStored({ stored, row: withOldParts(row, unpack(stored!), STATE_DEPTH) });
@@ -188,14 +187,15 @@ export function addParts(parts: Map<object, number>, value: unknown, storedAt: n
 function childrenOf(value: unknown): unknown[] {
   const children: unknown[] = [];
   const kind = isObject(value) ? kindOf(value) : undefined;
-  if (kind !== undefined) fill(shellOf(value as object, kind), value as object, kind, (child) => children.push(child));
+  if (!isObject(value) || kind === undefined) return children;
+  fill(shellOf(value, kind), value, kind, (child) => children.push(child), runningHandler().keepsHoles);
   return children;
 }
 
 export function isStored({ row, stored }: StoredRow): boolean {
   let bytes: Uint8Array;
   try {
-    bytes = encodeStored(row, runningHandler().keepsKinds);
+    bytes = encodeStored(row, runningHandler());
   } catch {
     return false;
   }

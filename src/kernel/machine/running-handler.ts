@@ -19,8 +19,9 @@ export interface RunningHandler {
   rows: RowObserver | undefined;
   /** The handler runs under the rules from before feature level 6. */
   isLenient: boolean;
-  /** See `HandlerRules.keepsKinds`. */
+  /** See `Keeping`. */
   keepsKinds: boolean;
+  keepsHoles: boolean;
   /** The function of an index is running. */
   isIndexing: boolean;
   /** The cluster's values for the `Math.random` and `Date.now` that a library has kept, if it gets them. */
@@ -37,6 +38,7 @@ export function runningHandler(): RunningHandler {
     rows: undefined,
     isLenient: false,
     keepsKinds: false,
+    keepsHoles: false,
     isIndexing: false,
     keptGlobals: undefined,
   };

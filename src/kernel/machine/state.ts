@@ -3,7 +3,7 @@
  * @module
  */
 import { badMessage } from "../protocol/codec/bytes.ts";
-import { decodeStored, markOf } from "../protocol/codec/stored.ts";
+import { decodeStored, KEEPS_ALL, KEEPS_NOTHING, type Keeping, markerOf } from "../protocol/codec/stored.ts";
 import { decodeValue, encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import { crc32 } from "../util/crc32.ts";
@@ -14,11 +14,12 @@ import { built, type Occasion } from "./handler-run.ts";
 import { isThenable, type Parts } from "./parts.ts";
 import { ALIASES_FORMAT, AliasRestoration } from "./plain/aliases.ts";
 import { deepCopy, shellOf } from "./plain/data.ts";
-import { GRAPH_FORMAT } from "./plain/graph-format.ts";
+import { GRAPH_FORMAT, HOLEY_GRAPH_FORMAT } from "./plain/graph-format.ts";
 import { GraphRestoration } from "./plain/graph-restoration.ts";
 import { guarded } from "./plain/guarding.ts";
 import { PlainState } from "./plain/plain-state.ts";
 import {
+  HOLEY_TABLES_FORMAT,
   hasTables,
   type IndexSource,
   MARKED_TABLES_FORMAT,
@@ -46,8 +47,9 @@ function build<State>(parts: Parts, how: Building | undefined, code: () => State
 /** Guards need a state that shares nothing with the machine's code, and that is as a restart would restore it. */
 function owned(parts: Parts, how: Building | undefined, state: object): object {
   if (!how?.rules.isStrict || parts.snapshot !== undefined) return state;
-  const { keepsKinds } = how.rules;
-  const own = new PlainState(guarded(deepCopy(state, keepsKinds ? {} : { shellOf }), "graph"), keepsKinds);
+  const { keepsKinds, keepsHoles } = how.rules;
+  const copy = deepCopy(state, keepsKinds ? { keepsHoles } : { shellOf });
+  const own = new PlainState(guarded(copy, "graph", keepsHoles), how.rules);
   own.takeEffect();
   return own;
 }
@@ -119,13 +121,12 @@ export function migratedState(parts: Parts, previous: object, how: Building | un
 /** A user's state as it enters the rules of a new feature level. The given state stays usable under the old ones. */
 export function underRules(parts: Parts, state: object, rules: HandlerRules): object {
   if (parts.snapshot !== undefined || state instanceof TableState || !rules.isStrict) return state;
-  if (state instanceof PlainState)
-    return state.isExact === rules.keepsKinds ? state : new PlainState(state.root, rules.keepsKinds);
+  if (state instanceof PlainState) return state.under(rules);
   // Snapshots from before level 6 restore a tree, so a replica that has restarted may have two objects where another
   // has one. A state that cannot be encoded has had no snapshot.
   const tree = unlessThrown(() => decodeValue(encodeValue(state, STATE_DEPTH), STATE_DEPTH) as object);
   const data = tree ?? unlessThrown(() => deepCopy(state, { shellOf })) ?? state;
-  return new PlainState(guarded(data, tree === undefined ? "graph" : "tree"), rules.keepsKinds);
+  return new PlainState(guarded(data, tree === undefined ? "graph" : "tree"), rules);
 }
 
 /** 0 for a state that its machine saves itself, or that cannot be saved. */
@@ -152,7 +153,7 @@ function declaredTables(parts: Parts, how: Building | undefined): readonly strin
 function tableState(parts: Parts, how: Building | undefined, state: object): TableState {
   if (parts.snapshot !== undefined)
     throw new TypeError("a state with tables saves itself; remove snapshot and restore");
-  return new TableState(state, how?.rules.keepsKinds === true);
+  return new TableState(state, how?.rules ?? KEEPS_NOTHING);
 }
 
 /** The types already guarantee this, but not for machines written in JavaScript. */
@@ -170,16 +171,16 @@ function attempt<Result>(part: () => Result, otherwise: string): Result {
 }
 
 /** The current state as encoded values. Later changes to the state do not affect them. */
-export function encodedState(parts: Parts, state: object, keepsKinds: boolean, must: Attempt): Iterator<Uint8Array> {
-  if (state instanceof TableState) return encodedSlices(() => state.snapshot(keepsKinds), false, must);
+export function encodedState(parts: Parts, state: object, keeping: Keeping, must: Attempt): Iterator<Uint8Array> {
+  if (state instanceof TableState) return encodedSlices(() => state.snapshot(keeping), KEEPS_NOTHING, must);
   const { snapshot } = parts;
-  if (snapshot !== undefined) return encodedSlices(() => snapshot(state), keepsKinds, must);
+  if (snapshot !== undefined) return encodedSlices(() => snapshot(state), keeping, must);
   return must(() => encodedPlain(state)).values();
 }
 
 /** Takes the first slice at once, because a generator does not look at the state before its first `next`. */
-function encodedSlices(snapshot: () => Iterator<unknown>, keepsKinds: boolean, must: Attempt): Iterator<Uint8Array> {
-  const marker = keepsKinds ? markOf : undefined;
+function encodedSlices(snapshot: () => Iterator<unknown>, keeping: Keeping, must: Attempt): Iterator<Uint8Array> {
+  const marker = markerOf(keeping);
   const source = must(snapshot);
   const pull = (): IteratorResult<Uint8Array, undefined> =>
     must(() => {
@@ -232,7 +233,7 @@ export function* copying(parts: Parts, state: object): Generator<number, object>
     return state;
   }
   const restoration = restorationOf(parts);
-  const values = encodedState(parts, state, true, (part) => part());
+  const values = encodedState(parts, state, KEEPS_ALL, (part) => part());
   try {
     for (let next = values.next(); next.done !== true; next = values.next()) {
       restoration.chunk(decodeStored(next.value));
@@ -250,7 +251,7 @@ export function* copying(parts: Parts, state: object): Generator<number, object>
  */
 export function watchSnapshot(parts: Parts, state: object): () => void {
   if (parts.snapshot === undefined) return () => {};
-  const begin = (): Iterator<Uint8Array> => encodedState(parts, state, false, (part) => part());
+  const begin = (): Iterator<Uint8Array> => encodedState(parts, state, KEEPS_ALL, (part) => part());
   const before = firstOf(begin());
   const inProgress = begin();
   return () => {
@@ -296,9 +297,10 @@ class DefaultRestoration implements StateRestoration<object> {
   chunk(value: unknown): void {
     if (this.#state !== undefined) throw badMessage("the snapshot has more than one state");
     if (this.#format !== undefined) this.#format.chunk(value);
-    else if (value === TABLES_FORMAT || value === MARKED_TABLES_FORMAT)
+    else if (value === TABLES_FORMAT || value === MARKED_TABLES_FORMAT || value === HOLEY_TABLES_FORMAT)
       this.#format = new TableRestoration(this.#parts.indexes);
-    else if (value === GRAPH_FORMAT) this.#format = new GraphRestoration();
+    else if (value === GRAPH_FORMAT || value === HOLEY_GRAPH_FORMAT)
+      this.#format = new GraphRestoration(value === HOLEY_GRAPH_FORMAT);
     else if (value === ALIASES_FORMAT) this.#format = new AliasRestoration();
     else this.#state = value;
   }
@@ -307,6 +309,6 @@ class DefaultRestoration implements StateRestoration<object> {
     const state = this.#format === undefined ? this.#state : this.#format.finish();
     if (typeof state !== "object" || state === null) throw badMessage("the snapshot has no state");
     if (state instanceof PlainState || state instanceof TableState || !this.#rules?.isStrict) return state;
-    return new PlainState(guarded(state, this.#format === undefined ? "tree" : "graph"), this.#rules.keepsKinds);
+    return new PlainState(guarded(state, this.#format === undefined ? "tree" : "graph"), this.#rules);
   }
 }

@@ -7,6 +7,8 @@ import * as v from "valibot";
 import { type Call, encodeAnswer, encodeReply } from "../protocol/calls.ts";
 import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { indexesIfHoles } from "../util/holes.ts";
+import { deepCopy, kindOf } from "./plain/data.ts";
 import type { MachineRunner } from "./runner.ts";
 import { entryOf, keyIn, partsIn } from "./table-index.ts";
 import { checkKey, type Key, type KeyPart } from "./table-keys.ts";
@@ -83,10 +85,10 @@ function pageOf(tables: readonly NamedRows[], input: unknown, maxBytes: number):
   let left = maxBytes - FRAMING_BYTES;
   for (const [key, row] of scan) {
     const keyBytes = encodeValue(key).length + FRAMING_BYTES;
-    const isShown = keyBytes + row.length <= maxBytes - FRAMING_BYTES;
-    left -= keyBytes + (isShown ? row.length : 0);
+    const shown = shownRow(row, maxBytes - FRAMING_BYTES - keyBytes);
+    left -= keyBytes + (shown?.length ?? 0);
     if (entries.length === MAX_PAGE_ROWS || (left < 0 && entries.length > 0)) return { entries, hasMore: true };
-    entries.push({ key, bytes: row.length, ...(isShown && { row: encodeValue(unpack(row), STATE_DEPTH) }) });
+    entries.push({ key, bytes: row.length, ...(shown && { row: shown }) });
   }
   return { entries, hasMore: false };
 }
@@ -107,4 +109,12 @@ function positionOf(given: unknown): Key | undefined {
   const isEntry = given.length === 2 && Array.isArray(given[0]);
   for (const key of isEntry ? given : [given]) checkKey(key);
   return isEntry ? entryOf(given[0] as KeyPart[], given[1] as Key) : given;
+}
+
+/** A reply carries no holes, so an array that has any is shown as an object with its indexes as keys. */
+function shownRow(row: Packed, maxBytes: number): Uint8Array | undefined {
+  if (row.length > maxBytes) return undefined;
+  const value = deepCopy(unpack(row), { kindOf: (part) => (indexesIfHoles(part) ? "Object" : kindOf(part)) });
+  const encoded = encodeValue(value, STATE_DEPTH);
+  return encoded.length <= maxBytes ? encoded : undefined;
 }

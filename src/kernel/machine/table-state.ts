@@ -4,7 +4,7 @@
  * @module
  */
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
-import { decodeStored, encodeStored } from "../protocol/codec/stored.ts";
+import { decodeStored, encodeStored, KEEPS_ALL, type Keeping } from "../protocol/codec/stored.ts";
 import { readValue, writeValue } from "../protocol/codec/values.ts";
 import type { TableDigests } from "../protocol/machine.ts";
 import { crc32 } from "../util/crc32.ts";
@@ -30,6 +30,8 @@ export const MAX_FIELD_BYTES: number = 16 * 1024;
 export const TABLES_FORMAT: string = "tables 1";
 /** The same, but its rows and fields may have the marks of feature level 7. */
 export const MARKED_TABLES_FORMAT: string = "tables 2";
+/** The same, but their arrays may have the holes of feature level 8. */
+export const HOLEY_TABLES_FORMAT: string = "tables 3";
 
 /** Replicas compare digests of the slices, so this is part of the format. */
 const SLICE_BYTES = 16 * 1024;
@@ -87,12 +89,12 @@ export class TableState {
   #fields!: Uint8Array;
 
   /** @throws like `commit` */
-  constructor(state: object, keepsKinds: boolean) {
+  constructor(state: object, keeping: Keeping) {
     const prototype: unknown = Object.getPrototypeOf(state);
     if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
       throw new TypeError("a state with tables must be a plain object, not an instance of a class");
     // With copies, a table that `init` returns every time is not shared between states.
-    this.commit(withCopiedTables(state), keepsKinds);
+    this.commit(withCopiedTables(state), keeping);
   }
 
   get bytes(): number {
@@ -164,7 +166,7 @@ export class TableState {
   }
 
   /** Makes a view the state. @throws if no snapshot could restore it, and then commits nothing */
-  commit(view: object, keepsKinds: boolean): void {
+  commit(view: object, keeping: Keeping): void {
     const fields: Fields = withPrototypeOf(view, { ...view });
     const tables: TableField[] = [];
     for (const name of Object.keys(fields)) {
@@ -175,7 +177,7 @@ export class TableState {
       tables.push({ name, table: fields[name] as TableField["table"], rows });
       fields[name] = null;
     }
-    const encoded = encodeStored(fields, keepsKinds);
+    const encoded = encodeStored(fields, keeping);
     if (encoded.length > MAX_FIELD_BYTES)
       throw new RangeError(
         `the state's fields besides its tables take ${encoded.length} bytes, but at most ${MAX_FIELD_BYTES} are allowed; keep data that grows in a Table`,
@@ -196,10 +198,10 @@ export class TableState {
   }
 
   /** The format, the fields, and then for each table and index its name and its slices. */
-  *snapshot(keepsKinds: boolean): Generator<unknown> {
+  *snapshot(keeping: Keeping): Generator<unknown> {
     const fields = this.#fields;
     const tables = this.#stored.map(({ name, index, rows }) => ({ name, index, entries: rows.snapshot() }));
-    yield keepsKinds ? MARKED_TABLES_FORMAT : TABLES_FORMAT;
+    yield keeping.keepsHoles ? HOLEY_TABLES_FORMAT : keeping.keepsKinds ? MARKED_TABLES_FORMAT : TABLES_FORMAT;
     yield fields;
     const slice = new Writer();
     for (const { name, index, entries } of tables) {
@@ -269,8 +271,8 @@ export class TableRestoration implements StateRestoration<TableState> {
 
   finish(): TableState {
     if (this.#state === undefined) throw badMessage("the snapshot has no state");
-    // Decoded fields have only the kinds that their marks gave them.
-    const state = new TableState(this.#state, true);
+    // Decoded fields have only the kinds and the holes that their bytes gave them.
+    const state = new TableState(this.#state, KEEPS_ALL);
     const stored = (table: string, index: string): Rows | undefined =>
       this.#indexes.find((one) => one.name === table && one.index === index)?.rows;
     // Another replica may lack an index that was declared without a new version, so none is built here.

@@ -145,8 +145,9 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * @throws {TypeError} for an invalid key, if the function of an index fails, and in a query
    */
   set(key: Key, row: Row | ReadonlyRow<Row>): this {
-    const { rows, keepsKinds } = runningHandler();
-    const stored = pack(encodeStored(rows === undefined ? row : rows.encodable(row), keepsKinds));
+    const running = runningHandler();
+    const { rows } = running;
+    const stored = pack(encodeStored(rows === undefined ? row : rows.encodable(row), running));
     this.#indexes.write(key, stored);
     rows?.wrote(this, key, row, stored);
     return this;

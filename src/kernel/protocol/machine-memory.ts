@@ -4,6 +4,7 @@
  * @module
  */
 
+import { indexesIfHoles } from "../util/holes.ts";
 import { censusOf, STATE_DEPTH } from "./codec/values.ts";
 
 /** A reference, with the spare capacity of the array or table that holds it. */
@@ -158,7 +159,9 @@ function isAscii(text: string): boolean {
 
 function childrenOf(value: unknown): Iterator<unknown> | undefined {
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return undefined;
-  if (Array.isArray(value) || value instanceof Set) return value.values();
+  if (value instanceof Set) return value.values();
+  // With holes, the indexes count too.
+  if (Array.isArray(value)) return (indexesIfHoles(value)?.flatMap((index) => [index, value[index]]) ?? value).values();
   return value instanceof Map ? entriesOf(value) : fieldsOf(value as Record<string, unknown>);
 }
 

@@ -44,6 +44,7 @@ export const FEATURE_LEVELS = {
   pauseTicks: 7,
   indexes: 8,
   subjects: 8,
+  keptHoles: 8,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

@@ -11,7 +11,7 @@ export type Any = any;
 
 export const isObject = (value: unknown) => typeof value === "object" && value !== null;
 
-/** All that a handler can observe, including the order of entries and which objects are the same. */
+/** All that a handler can observe, including the order of entries, empty slots, and which objects are the same. */
 export function described(value: Any, numbers = new Map()): unknown {
   if (!isObject(value)) return value;
   if (numbers.has(value)) return `object ${numbers.get(value)}`;
@@ -19,12 +19,14 @@ export function described(value: Any, numbers = new Map()): unknown {
   if (value instanceof Date) return `date ${value.getTime()}`;
   if (value instanceof Uint8Array) return `${value.constructor.name} ${new TextDecoder("latin1").decode(value)}`;
   const children = childrenOf(value).map((child) => described(child, numbers));
-  return `${Object.getPrototypeOf(value)?.constructor.name}(${children.map((child) => `${typeof child} ${child}`)})`;
+  const slots = Array.isArray(value) ? ` ${Object.keys(value)} of ${value.length}` : "";
+  return `${Object.getPrototypeOf(value)?.constructor.name}${slots}(${children.map((child) => `${typeof child} ${child}`)})`;
 }
 
 export function childrenOf(value: Any): Any[] {
   if (value instanceof Date || value instanceof Uint8Array) return [];
   if (value instanceof Map) return [...value].flat();
+  if (Array.isArray(value)) return Object.values(value);
   return Symbol.iterator in value ? [...value] : Object.entries(value).flat();
 }
 
@@ -69,6 +71,8 @@ function redacted(object: Any): unknown {
 export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
   const random = new Random(seed);
   const small = () => random.integer(-2, 5);
+  const far = () => random.pick([8, 8, 30, 30, 200, 1100, 5100]) + small();
+  const times = (operation: () => unknown) => Array.from({ length: random.pick([3, 3, 20, 20, 90, 700]) }, operation);
   const seen: unknown[] = [];
   held.push(state);
   const see = (value: Any) => {
@@ -80,6 +84,8 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     random.pick<() => Any>([
       () => ({ b: any(), a: small() }),
       () => [small(), any(), small()],
+      () => Object.assign([], { [small() + 2]: any(), [far()]: small() }),
+      () => Array.from({ length: random.pick([40, 150]) }, (_, at) => at),
       () =>
         new Map([
           [any(), any()],
@@ -115,6 +121,10 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     () => (object[key()] = any()),
     () => (object[key()] = any()),
     () => see(delete object[key()]),
+    () =>
+      times((name = `f${random.integer(0, 20)}`) =>
+        random.chance(0.2) ? delete object[name] : (object[name] = small()),
+      ),
     () => see(object[key()]),
     () => see(key() in object),
     () => see(Object.keys(object).join()),
@@ -135,6 +145,9 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     () => (array[random.integer(0, array.length + 2)] = any()),
     () => (array.length = random.integer(0, 6)),
     () => see(delete array[random.integer(0, 4)]),
+    () => (array[far()] = any()),
+    () => (array.length = far()),
+    () => see(delete array[Number(random.pick(["0", ...Object.keys(array)]))]),
     () => see(array.sort((a, b) => rank(a) - rank(b))),
     () => see(array.reverse()),
     () => see(array.fill(any(), small(), small())),
@@ -153,6 +166,19 @@ export function operate(state: Any, seed: number, held: Any[] = []): unknown[] {
     () => Object.keys(array).length > 0 && see(array.reduceRight((last, item) => (isObject(item) ? item : last))),
     () => loop(array.entries(), () => random.pick(onArray(array).slice(0, 5))()),
     () => loop(array, () => random.pick(onArray(array).slice(0, 5))()),
+    () => times(() => random.pick(onArray(array).slice(0, 4))()),
+    () => times(() => (array[random.integer(0, 60)] = random.chance(0.9) ? small() : any())),
+    () => see(array.splice(far(), far(), ...some())),
+    () => see(array.slice(random.pick([small, far])(), random.pick([small, far, () => undefined])())),
+    (item = random.pick([undefined, ...childrenOf(array)]), from = random.pick([small, far])()) =>
+      seen.push(array.indexOf(item, from), array.includes(item, from), array.lastIndexOf(item, from)),
+    (name = random.pick(["forEach", "map", "flatMap", "filter", "some", "reduceRight"]), left = 6) => {
+      const visit = (...given: Any[]) => {
+        seen.push(given.at(-2));
+        if (left-- > 0) random.pick(onArray(array).slice(0, 12))();
+      };
+      see(array[name](visit, undefined));
+    },
   ];
   const onCollection = (collection: Any) => {
     const member = () => (random.chance(0.6) ? random.pick([0, ...collection.keys()]) : any());

@@ -15,7 +15,7 @@ const SEEDS = Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(4, 40));
 const FIRST_SEED = Number(process.env["VIEWSTAMP_FIRST_SEED"] ?? 1);
 const MAX_REPLY_BYTES = 1 << 20;
 
-/** A copy that keeps aliases and kinds. Like a commit, it fills the empty slots of arrays. */
+/** A copy that keeps aliases, kinds and empty slots. */
 function cloned(value: Any, copies = new Map()): Any {
   if (!isObject(value) || copies.has(value)) return copies.get(value) ?? value;
   const copy: Any = Buffer.isBuffer(value)
@@ -27,8 +27,10 @@ function cloned(value: Any, copies = new Map()): Any {
         : Object.create(Object.getPrototypeOf(value));
   copies.set(value, copy);
   const children = childrenOf(value).map((child) => cloned(child, copies));
-  if (Array.isArray(copy)) copy.push(...children);
-  else if (copy instanceof Set) for (const member of children) copy.add(member);
+  if (Array.isArray(copy)) {
+    copy.length = value.length;
+    for (const [at, index] of Object.keys(value).entries()) copy[index] = children[at];
+  } else if (copy instanceof Set) for (const member of children) copy.add(member);
   else
     for (let at = 0; at < children.length; at += 2) {
       const [key, child] = [children[at], children[at + 1]];
@@ -80,6 +82,8 @@ const init = (): Any => ({
     ["c", 2],
   ]),
   c: new Set([1, 2]),
+  7: Object.assign([], { 1: {}, 40: 1 }),
+  2: Array.from({ length: 300 }, (_, at) => at),
 });
 
 /** Hooks have no input, so the next step is passed around the log. */

@@ -4,6 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { rowsOf, Table } from "../../../src/kernel/machine/table.ts";
 import { TableRestoration, TableState } from "../../../src/kernel/machine/table-state.ts";
+import { KEEPS_ALL } from "../../../src/kernel/protocol/codec/stored.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 
 const KEYS = [
@@ -19,7 +20,7 @@ test("a digest follows the rows through writes, rollbacks, copies and restores",
   const pick = (choices) => choices[Math.floor(random.next() * choices.length)];
   const digests = new Map<string, number>();
   for (const keys of KEYS) {
-    let state = new TableState({ table: new Table() }, true);
+    let state = new TableState({ table: new Table() }, KEEPS_ALL);
     for (let step = 0; step < 500; step++) {
       const view = state.view();
       state.begin();
@@ -27,10 +28,10 @@ test("a digest follows the rows through writes, rollbacks, copies and restores",
       if (random.next() < 0.1) view.table = new Table(view.table);
       view.table.set(pick(keys), pick(ROWS)).delete(pick(keys));
       if (random.next() < 0.3) state.rollBack();
-      else state.commit(view);
+      else state.commit(view, KEEPS_ALL);
       if (random.next() < 0.1) {
         const restoration = new TableRestoration();
-        for (const value of [...state.snapshot(true)].slice(1)) restoration.chunk(value);
+        for (const value of [...state.snapshot(KEEPS_ALL)].slice(1)) restoration.chunk(value);
         state = restoration.finish();
       }
       const { table } = state.view();

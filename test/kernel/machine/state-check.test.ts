@@ -5,7 +5,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, Table } from "../../../mod.ts";
 import { openTest } from "../../../src/entry/testing.ts";
-import { markOf, StoredReader } from "../../../src/kernel/protocol/codec/stored.ts";
+import { KEEPS_ALL, markerOf, StoredReader } from "../../../src/kernel/protocol/codec/stored.ts";
 import { encodeValue, MAX_HOLES, readValue, STATE_DEPTH } from "../../../src/kernel/protocol/codec/values.ts";
 import { MachineChecks } from "../../../src/kernel/replica/checks/machine-checks.ts";
 import { flawsOf, MAX_EXAMINED_VALUES } from "../../../src/kernel/replica/checks/state-flaws.ts";
@@ -22,8 +22,10 @@ const hall = (init, change = (_state) => {}, more = {}) =>
 /** Everything that a handler could observe of a value. */
 function described(value) {
   if (Object(value) !== value || value instanceof Date) return String(value);
-  if ([Map, Set, Array, Uint8Array].some((type) => value instanceof type))
-    return [value.constructor.name, ...[...value].map(described), value.index];
+  if (Array.isArray(value))
+    return [value.constructor.name, value.length, Object.keys(value), Object.values(value).map(described)];
+  if ([Map, Set, Uint8Array].some((type) => value instanceof type))
+    return [value.constructor.name, ...[...value].map(described)];
   return Reflect.ownKeys(value).map((key) => {
     const field = Object.getOwnPropertyDescriptor(value, key);
     return [String(key), field.enumerable, "value" in field && described(field.value)];
@@ -32,7 +34,7 @@ function described(value) {
 
 function survives(state, levels = STATE_DEPTH): boolean {
   try {
-    const reader = new StoredReader(encodeValue(state, levels, markOf));
+    const reader = new StoredReader(encodeValue(state, levels, markerOf(KEEPS_ALL)));
     const copy = readValue(reader, levels);
     return JSON.stringify(described(copy)) === JSON.stringify(described(state));
   } catch {
@@ -90,7 +92,8 @@ test("a generated state has a flaw exactly if it does not survive the codec", ()
   }
   assert.is(outcomes.size, 2);
   for (const list of [new Array(MAX_HOLES), new Array(MAX_HOLES + 1), new Array(2 ** 32 - 1)])
-    assert.is(pathsOf({ list }).length, Number(!survives({ list })));
+    assert.equal([pathsOf({ list }), survives({ list })], [[], true]);
+  assert.equal(pathsOf({ list: Object.assign([], { 4000000000: /a/ }) }), ["state.list[4000000000]"]);
 });
 
 test("the check names each flaw's path, and calls no getter", () => {

@@ -1,10 +1,13 @@
 // From feature level 7, a stored value reads back as it was stored, also through a snapshot, or its command fails.
+// From level 8, that includes the empty slots of arrays.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query, Table, VersionedMap } from "../../../mod.ts";
 import { GraphRestoration } from "../../../src/kernel/machine/plain/graph-restoration.ts";
-import { drain, hostAt } from "./support.ts";
+import { decodeStored } from "../../../src/kernel/protocol/codec/stored.ts";
+import { decodeValue } from "../../../src/kernel/protocol/codec/values.ts";
+import { drain, hostAt, throwsCode } from "./support.ts";
 
 /** Runs functions as commands, on a replica that restarts on demand. */
 function replicaOf(parts, level?) {
@@ -48,6 +51,12 @@ const seenIn = ({ words, hashes }) => [
   ["constructor" in words, "__proto__" in words, hashes[0].toString("hex")],
   hashes.map(Buffer.isBuffer),
 ];
+const LAST_INDEX = 2 ** 32 - 2;
+/** The varuints of the greatest length of an array, and of the next number. */
+const LONGEST = [0xff, 0xff, 0xff, 0xff, 0x0f];
+const TOO_LONG = [0x80, 0x80, 0x80, 0x80, 0x10];
+const seatsAt = (...indexes) => Object.assign([], Object.fromEntries(indexes.map((at) => [at, { cents: 900 }])));
+const slotsOf = (array) => [array.length, Object.keys(array).map(Number)];
 const LOSING = [
   () => /a/.exec("a"),
   () => Object.assign(new Map(), { total: 1 }),
@@ -63,6 +72,40 @@ for (const [place, { parts, store, load }] of Object.entries(PLACES)) {
     assert.equal(read(), seenIn(kinds()));
     replica.restart();
     assert.equal(read(), seenIn(kinds()));
+  });
+
+  test(`empty slots stay empty in ${place}, also after a failed command`, () => {
+    const lists = () => [
+      seatsAt(0, 17),
+      seatsAt(3, 70_000, LAST_INDEX),
+      new Array(3),
+      [undefined].concat(new Array(1)),
+    ];
+    const replica = replicaOf(parts);
+    replica.run((state) => store(state, lists()));
+    const read = () => replica.run((state) => structuredClone(load(state)).map(slotsOf)).value;
+    assert.equal(read(), lists().map(slotsOf));
+    replica.run((state) => store(state, [seatsAt(1)]).missing.field);
+    assert.equal(read(), lists().map(slotsOf));
+    replica.restart();
+    assert.equal(read(), lists().map(slotsOf));
+    drain(replica.host.machine.memory.measure());
+    assert.ok(replica.host.machine.memory.bytes() < 20_000);
+    const digester = replica.host.machine.digester();
+    for (const chunk of drain(replica.host.machine.snapshot())) digester.chunk(chunk);
+    assert.ok(digester.finish().some(({ name }) => name === "m"));
+  });
+
+  test(`empty slots that were stored in ${place} before level 8 hold undefined`, () => {
+    const replica = replicaOf(parts, 7);
+    replica.run((state) => store(state, seatsAt(0, 2)));
+    replica.restart();
+    const read = () => replica.run((state) => slotsOf(load(state))).value;
+    assert.equal(read(), [3, [0, 1, 2]]);
+    assert.ok(replica.host.machine.upgrade(replicaOf(parts).host.machine.versions));
+    assert.equal(read(), [3, [0, 1, 2]]);
+    replica.run((state) => store(state, seatsAt(0, 2)));
+    assert.equal(read(), [3, [0, 2]]);
   });
 
   if ("snapshot" in parts) continue;
@@ -85,6 +128,133 @@ test("init and migrate keep the kinds, also of the state itself", () => {
     const { value } = replica.run((state) => ["toString" in state, seenIn(state), seenIn(state.rows?.get(1) ?? state)]);
     assert.equal(value, [false, seenIn(kinds()), seenIn(kinds())]);
   }
+});
+
+test("init and migrate keep empty slots", () => {
+  for (const more of [() => ({}), () => ({ rows: new Table([[1, { seats: seatsAt(5, LAST_INDEX) }]]) })]) {
+    const init = () => ({ seats: seatsAt(5, LAST_INDEX), ...more() });
+    const previous = defineMachine({ name: "m", version: 1, init, commands: {} });
+    const replica = replicaOf({ version: 2, previous, init, migrate: (old) => old });
+    const at = (version) => replica.host.machine.versions.map((one) => (one.name === "m" ? { ...one, version } : one));
+    replica.host.machine.begin(at(1));
+    assert.ok(replica.host.machine.upgrade(at(2)));
+    replica.restart();
+    const { value } = replica.run((state) => [state, state.rows?.get(1) ?? state].map(({ seats }) => slotsOf(seats)));
+    assert.equal(value, Array(2).fill([LAST_INDEX + 1, [5, LAST_INDEX]]));
+  }
+});
+
+test("the methods of a plain state's array jump over a gap of billions, and a failed command is undone", () => {
+  const FAR = 4_000_000_000;
+  const work = ({ seats }) => {
+    seats[FAR] = { cents: 100 };
+    const seen = [
+      seats.reduce((sum, { cents }) => sum + cents, 0),
+      seats.reduceRight((indexes, _seat, at) => indexes.concat(at), []),
+      seats.filter(({ cents }) => cents < 900).length,
+      seats.flatMap((_seat, at) => at),
+      [seats.some(({ cents }) => cents === 0), seats.every(({ cents }) => cents > 0)],
+      [seats.indexOf(seats[FAR]), seats.lastIndexOf(seats[17]), seats.includes(0)],
+      ...[seats.map(({ cents }) => cents), seats.slice(1)].map(slotsOf),
+    ];
+    seats.forEach((seat) => void seat.cents++);
+    seats.unshift(seats.shift(), 1);
+    seen.push(slotsOf(seats.splice(2, FAR - 10)), slotsOf(seats));
+    seats.length = FAR;
+    return [...seen, slotsOf(seats.sort(() => 0))];
+  };
+  const replica = replicaOf({ init: () => ({ seats: seatsAt(0, 17, 3e9) }) });
+  const read = () => replica.run(({ seats }) => [slotsOf(seats), seats[17]]).value;
+  replica.run((state) => work(state).missing.field);
+  assert.equal(read(), [[3e9 + 1, [0, 17, 3e9]], { cents: 900 }]);
+  assert.equal(replica.run(work).value, [
+    2800,
+    [FAR, 3e9, 17, 0],
+    1,
+    [0, 17, 3e9, FAR],
+    [false, true],
+    [FAR, 17, false],
+    [FAR + 1, [0, 17, 3e9, FAR]],
+    [FAR, [16, 3e9 - 1, FAR - 1]],
+    [FAR - 10, [16, 3e9 - 1]],
+    [12, [0, 1, 11]],
+    [FAR, [0, 1, 2]],
+  ]);
+});
+
+const HEALTHY = {
+  "fills a ring buffer": (list, n) => [(list[n % 4] = n), list.length, list.filter(Boolean)],
+  "reuses deleted slots": (list, n) => [n % 3 || delete list[0], (list[list.findIndex((item) => !item)] = n)],
+  "returns its array": (list, n) => Object.assign(list, { [3 * n]: n }),
+  "serializes and spreads": (list, n) => [JSON.stringify(Object.assign(list, { [2 * n]: n })), [...list]],
+  "stores undefined on purpose": (list) => [list.fill(undefined).push(undefined), Object.keys(list)],
+};
+
+for (const [what, work] of Object.entries(HEALTHY))
+  test(`a program that ${what} gives the same results at levels 7 and 8`, () => {
+    for (const { parts, store, load } of Object.values(PLACES)) {
+      const [before, after] = [7, 8].map((level) => {
+        const replica = replicaOf(parts, level);
+        replica.run((state) => store(state, new Array(8)));
+        return [1, 2, 3, 4, 5, 6].map((n) => {
+          const { type, value } = replica.run((state, list = load(state)) => [work(list, n), store(state, list)]);
+          assert.is(type, "ok");
+          return value;
+        });
+      });
+      assert.equal(after, before);
+    }
+  });
+
+test("a push onto the longest array fails, and changes nothing", () => {
+  const replica = replicaOf({ init: () => seatsAt(0, LAST_INDEX) });
+  for (const name of ["push", "unshift"]) assert.is(replica.run((seats) => seats[name](1)).type, "failed");
+  assert.equal(replica.run(slotsOf).value, [LAST_INDEX + 1, [0, LAST_INDEX]]);
+});
+
+test("the digest of the writes tells an empty slot from undefined, and one index from another", () => {
+  const changes = [
+    (list) => delete list[0],
+    (list) => (list[0] = undefined),
+    ...[[undefined], new Array(1), new Array(2), seatsAt(1, 3), seatsAt(2, 3)].map((item) => (list) => list.push(item)),
+  ];
+  const digests = changes.map((change) => {
+    const replica = replicaOf({ init: () => [1] });
+    replica.run((list) => void change(list));
+    return replica.host.writes[0];
+  });
+  assert.is(new Set(digests).size, changes.length);
+});
+
+test("a row's item that is deleted and not stored fails the command, though it was undefined", () => {
+  const replica = replicaOf({ init: () => ({ rows: new Table([[1, [undefined]]]) }) });
+  assert.is(replica.run(({ rows }) => delete rows.get(1)[0]).type, "failed");
+});
+
+test("a history may share a sparse array with a row that is stored later", () => {
+  const replica = replicaOf({ init: () => ({ rows: new Table([[1, { seats: seatsAt(LAST_INDEX) }]]) }) });
+  const { type } = replica.run(({ rows }) => {
+    const row = rows.get(1);
+    if (!rows.has(2)) rows.set(2, { before: row.seats, other: seatsAt(5, 70_000) });
+    row.seats[1] = 1;
+    rows.set(1, row);
+  });
+  assert.is(type, "ok");
+});
+
+test("an operator's listing shows an array with empty slots by its indexes", () => {
+  const { host } = replicaOf({ init: () => ({ rows: new Table([[1, [seatsAt(LAST_INDEX)]]]) }) });
+  const { entries } = host.ask("~system", "rows", { machine: "m", table: "rows" });
+  assert.equal(decodeValue(entries[0].row), [{ [LAST_INDEX]: { cents: 900 } }]);
+});
+
+test("stored bytes with an impossible length or index are refused, and a message has no empty slots", () => {
+  const nested = Array(200).fill([2, 1, 0, 0xd2]).flat();
+  for (const bytes of [[1, 1, 0, 1], [2, 1, 2, 1], [3, 2, 1, 1, 1, 1], [...TOO_LONG, 0], [...LONGEST, 0x7f], nested])
+    throwsCode(() => decodeStored(Uint8Array.of(0xd2, ...bytes)), "BadMessage");
+  assert.equal(slotsOf(decodeStored(Uint8Array.of(0xd2, ...LONGEST, 1, 7, 1))), [LAST_INDEX + 1, [7]]);
+  throwsCode(() => decodeValue(Uint8Array.of(0xd2, 2, 0)), "BadMessage");
+  throwsCode(() => new GraphRestoration(false).chunk(Uint8Array.of(0xde, 2, 0)), "BadMessage");
 });
 
 test("users who hold each other as friends are saved, whether one command stores them or many", () => {
@@ -264,9 +434,18 @@ test("a refused delete keeps the order of a large map", () => {
 });
 
 test("a snapshot of a graph that is cut short or leads nowhere is refused", () => {
-  for (const bytes of [[], [0xda, 2, 1], [0xda, 1, 0xdd, 5], [0xda, 0, 0xda, 0], [0xd8, 1, 1, 1], [0xda, 1, 0xb0]])
+  const holey = [
+    [2, 2, 0, 1, 1, 1],
+    [3, 1, 3, 1],
+    [3, 2, 1, 1, 1, 1],
+    [3, 1, 0x81, 0x30, 1],
+    [3, 1, 1],
+    [...TOO_LONG, 0],
+  ];
+  const full = [[], [0xda, 2, 1], [0xda, 1, 0xdd, 5], [0xda, 0, 0xda, 0], [0xd8, 1, 1, 1], [0xda, 1, 0xb0]];
+  for (const bytes of [...full, ...holey.map((rest) => [0xde, ...rest]), [0xde, ...LONGEST, 0xfe, ...LONGEST.slice(1)]])
     assert.throws(
-      (restoration = new GraphRestoration()) => [restoration.chunk(Uint8Array.from(bytes)), restoration.finish()],
+      (restoration = new GraphRestoration(true)) => [restoration.chunk(Uint8Array.from(bytes)), restoration.finish()],
       ({ code }) => code === "BadMessage",
       `${bytes}`,
     );

@@ -3,29 +3,32 @@
  * the items as fast as ever.
  * @module
  */
-import { keyDigest, mixed } from "../../util/digests.ts";
+import { keyDigest } from "../../util/digests.ts";
+import { indexesIfHoles, indexesOf, isSparse, lengthen, MAX_ARRAY_LENGTH } from "../../util/holes.ts";
+import { ArrayChanges, type Density, spliced } from "./array-changes.ts";
 import { ARRAY_METHODS, type Items } from "./array-methods.ts";
 import { checkHoles, notPlain } from "./data.ts";
-import { type Change, Guard, stored, unwrap } from "./guard.ts";
+import { Guard, stored, unwrap } from "./guard.ts";
 import { fieldOf, ProxyGuard } from "./proxy-guard.ts";
 
-/** More arguments than this could overflow the stack. */
-const MAX_SPREAD = 1024;
-const MAX_LENGTH = 2 ** 32 - 1;
+const HOLE_DIGEST = -1;
 
-interface Splice {
-  readonly start: number;
-  readonly inserted: number;
-  readonly removed: readonly unknown[];
-}
+export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements Items {
+  /** Always 0 before feature level 8, where the commit fills the holes. */
+  holes = 0;
 
-interface Changes {
-  readonly splices: Splice[];
-  /** The present indexes of the items that the handler has stored, possibly repeated. */
-  readonly written: number[];
-}
+  /** Call this once the base is filled, if it may have holes. */
+  countHoles(): number {
+    const { length } = this.base;
+    this.holes = length - (indexesIfHoles(this.base)?.length ?? length);
+    return this.holes;
+  }
 
-export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items {
+  get density(): Density {
+    if (this.holes === 0) return "full";
+    return isSparse(this.base.length, this.base.length - this.holes) ? "sparse" : "holey";
+  }
+
   get(_target: object, key: string | symbol): unknown {
     if (key === "length") return this.base.length;
     const value: unknown = this.base[key as never];
@@ -45,11 +48,13 @@ export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items 
     }
   }
 
-  /** Leaves an empty slot, which the commit turns into `undefined`, as a snapshot would. */
   remove(key: string | symbol): boolean {
     const index = indexOf(key);
     if (index === undefined || index >= this.base.length) return key !== "length";
+    const { keepsHoles } = this.run;
+    if (keepsHoles && !(index in this.base)) return true;
     this.splice(index, 1, [undefined]);
+    if (keepsHoles) this.holes++;
     return delete this.base[index];
   }
 
@@ -66,111 +71,119 @@ export class ArrayGuard extends ProxyGuard<unknown[], Changes> implements Items 
     return Object.hasOwn(this.base, key) ? fieldOf(this.get(target, key)) : undefined;
   }
 
-  private resize(length: number): void {
-    if (!Number.isInteger(length) || length < 0 || length > MAX_LENGTH) throw new RangeError("Invalid array length");
-    const old = this.base.length;
+  resize(length: number): void {
+    checkLength(length);
+    const { base } = this;
+    const old = base.length;
     if (length <= old) return void this.splice(length, old - length, []);
+    if (this.run.keepsHoles) {
+      this.toChange(0).spliced(old, old, [], length - old, "sparse");
+      lengthen(base, length, old - this.holes);
+      this.holes += length - old;
+      return;
+    }
     checkHoles(length - old);
     this.splice(old, 0, new Array(length - old));
     // The new slots are empty until the commit.
-    this.base.length = old;
-    this.base.length = length;
+    base.length = old;
+    base.length = length;
   }
 
-  private toChange(): Changes {
-    const draft = this.openDraft();
-    if (draft.changes === undefined) this.run.changing(this);
-    return (draft.changes ??= { splices: [], written: [] });
+  /** For a change that replaces `count` slots. */
+  private toChange(count: number): ArrayChanges {
+    const changes = (this.draftToChange().changes ??= new ArrayChanges(this.holes));
+    changes.willChange(this.base, this.base.length - this.holes, this.density, count);
+    return changes;
   }
 
   splice(start: number, count: number, items: readonly unknown[]): readonly unknown[] {
-    const { base } = this;
-    if (items.length === 0 && (count === 0 || start === base.length)) return [];
-    const { splices, written } = this.toChange();
+    const { base, density } = this;
     const { length } = base;
+    if (items.length === 0 && (count === 0 || start === length)) return [];
+    const replaced = Math.min(count, length - start);
+    checkLength(length - replaced + items.length);
+    const changes = this.toChange(replaced);
     const received = items.map((item) => stored(unwrap(item)));
-    const removed = spliced(base, start, count, received);
-    const growth = base.length - length;
-    splices.push({ start, inserted: items.length, removed });
-    if (growth !== 0 && start < length) moveIndexes(written, start, start + removed.length, growth);
-    for (let at = 0; at < items.length; at++) written.push(start + at);
+    const removed = spliced(base, start, count, received, density);
+    changes.spliced(length, start, removed, items.length, density);
+    for (let at = 0; at < items.length; at++) changes.wrote(start + at);
+    const removedHoles = density === "full" ? 0 : replaced - indexesOf(removed).length;
+    this.holes -= removedHoles;
+    if (removedHoles > 0 || replaced !== items.length) changes.layout++;
     return removed;
   }
 
   reorder(items: readonly unknown[]): void {
     const { base } = this;
-    let written: number[] | undefined;
+    let changes: ArrayChanges | undefined;
     for (let index = 0; index < items.length; index++) {
       const item = unwrap(items[index]);
       if (Object.is(base[index], item)) continue;
-      if (written === undefined) {
-        const changes = this.toChange();
-        changes.splices.push({ start: index, inserted: base.length - index, removed: base.slice(index) });
-        written = changes.written;
-      }
+      // A change of every slot makes a copy of the array, so it needs no entry in the log.
+      changes ??= this.toChange(base.length);
       if (item instanceof Guard) item.fixPlace();
       base[index] = item;
-      written.push(index);
+      changes.wrote(index);
     }
   }
 
-  get spliceCount(): number {
-    return this.draft?.changes?.splices.length ?? 0;
+  get version(): number {
+    return this.draft?.changes?.cost ?? 0;
+  }
+
+  get layout(): number {
+    return this.draft?.changes?.layout ?? 0;
   }
 
   override undo(): void {
-    for (const { start, inserted, removed } of this.draft!.changes!.splices.reverse())
-      spliced(this.base, start, inserted, removed);
+    const changes = this.draft!.changes!;
+    this.base = changes.undone(this.base);
+    this.holes = changes.holes;
   }
 
   shallowCopy(): object {
-    return [...(this.shown as unknown[])];
+    return this.holes === 0 ? [...(this.shown as unknown[])] : (this.shown as unknown[]).slice();
+  }
+
+  protected override shape(target: object): void {
+    if (this.density === "sparse") lengthen(target as unknown[], this.base.length, this.base.length - this.holes);
   }
 
   toJSON(): unknown {
     return this.base;
   }
 
-  prepare(): Change {
+  prepare(): number {
     const { base, run } = this;
-    const { splices, written } = this.draft!.changes!;
-    const isAscending = written.every((index, at) => at === 0 || index > written[at - 1]!);
-    const indexes = isAscending ? written : [...new Set(written)];
-    let digest = base.length;
-    for (const { start, inserted, removed } of splices)
-      if (inserted !== removed.length) digest = mixed(mixed(digest, start), inserted - removed.length);
-    const items = indexes.map((index) => {
-      const item = run.adopt(base[index]);
-      digest = (digest + keyDigest(index, run.takeDigest())) | 0;
-      return item;
-    });
-    const apply = (): void => {
-      for (let at = 0; at < indexes.length; at++) base[indexes[at]!] = items[at];
-    };
-    return { digest, apply };
+    const changes = this.draft!.changes!;
+    const indexes = changes.writtenIndexes();
+    let digest = changes.digestOfLength(base.length);
+    for (let at = 0; at < indexes.length; at++) {
+      const index = indexes[at]!;
+      const isHole = this.holes > 0 && !(index in base);
+      if (!isHole) run.adopt(base[index]);
+      digest = (digest + keyDigest(index, isHole ? HOLE_DIGEST : run.takeDigest())) | 0;
+    }
+    return digest;
   }
+
+  apply(): void {
+    const { base, run } = this;
+    const indexes = this.draft!.changes!.writtenIndexes();
+    for (let at = 0; at < indexes.length; at++) {
+      const index = indexes[at]!;
+      if (this.holes === 0 || index in base) base[index] = run.adopted(base[index]);
+    }
+  }
+}
+
+function checkLength(length: number): void {
+  if (!Number.isInteger(length) || length < 0 || length > MAX_ARRAY_LENGTH)
+    throw new RangeError("Invalid array length");
 }
 
 function indexOf(key: string | symbol): number | undefined {
   if (typeof key !== "string" || key.charCodeAt(0) > 0x39) return undefined;
   const index = Number(key) >>> 0;
-  return index < MAX_LENGTH && `${index}` === key ? index : undefined;
-}
-
-/** Drops the indexes from `start` to before `end`, and moves the later ones. */
-function moveIndexes(indexes: number[], start: number, end: number, growth: number): void {
-  let kept = 0;
-  for (const index of indexes)
-    if (index < start || index >= end) indexes[kept++] = index < start ? index : index + growth;
-  indexes.length = kept;
-}
-
-/** `splice` for any number of items. */
-function spliced(array: unknown[], start: number, count: number, items: readonly unknown[]): unknown[] {
-  if (start === 0 && count === 1 && items.length === 0) return [array.shift()];
-  if (items.length <= MAX_SPREAD) return array.splice(start, count, ...items);
-  const tail = array.splice(start + count);
-  const removed = array.splice(start);
-  for (const part of [items, tail]) for (const item of part) array.push(item);
-  return removed;
+  return index < MAX_ARRAY_LENGTH && `${index}` === key ? index : undefined;
 }

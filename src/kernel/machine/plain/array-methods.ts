@@ -4,12 +4,24 @@
  * writes depends on that order.
  * @module
  */
+import { indexesOf, sparseSlice } from "../../util/holes.ts";
+import type { Density } from "./array-changes.ts";
 import { BaseIterator, type Guard, guardBehind, unwrap } from "./guard.ts";
+import {
+  liveIndexes,
+  type Skipping,
+  type SparseArray,
+  searchSparse,
+  type Visit,
+  visitSparse,
+} from "./sparse-methods.ts";
 
 /** The guard of an array. */
-export interface Items extends Guard<unknown[]> {
+export interface Items extends Guard<unknown[]>, Omit<SparseArray, "base"> {
+  readonly density: Density;
   /** Grows with each change. */
-  readonly spliceCount: number;
+  readonly version: number;
+  resize(length: number): void;
   /** `start` is within the array or at its end. Returns the removed items, unwrapped. */
   splice(start: number, count: number, items: readonly unknown[]): readonly unknown[];
   /** Takes the array's own items in another order. */
@@ -17,7 +29,7 @@ export interface Items extends Guard<unknown[]> {
 }
 
 type Method = (array: Items, given: unknown[]) => unknown;
-type Visit = (item: unknown, index: number) => unknown;
+type Loop = Skipping | "find" | "findLast" | "findIndex" | "findLastIndex";
 type Compare = Parameters<unknown[]["sort"]>[0];
 
 function itemAt(array: Items, index: number): unknown {
@@ -30,12 +42,28 @@ function clamped(index: unknown, length: number): number {
   return whole < 0 ? Math.max(0, length + whole) : Math.min(whole, length);
 }
 
-function shown(array: Items, items: readonly unknown[], start: number): unknown[] {
-  return items.map((item, at) => array.show(item, start + at));
+function shown(array: Items, items: readonly unknown[], start: number, density: Density = "full"): unknown[] {
+  const show: Visit = (item, at) => array.show(item, start + at);
+  return density === "sparse" ? sparseSlice(items, 0, items.length, show) : items.map(show);
 }
 
 function take(array: Items, start: number, count: number, items: readonly unknown[] = []): unknown[] {
-  return shown(array, array.splice(start, count, items), start);
+  const { density } = array;
+  return shown(array, array.splice(start, count, items), start, density);
+}
+
+function slice(array: Items, [from, to]: unknown[]): unknown[] {
+  const { base } = array;
+  const start = clamped(from, base.length);
+  if (array.density !== "sparse") return shown(array, base.slice(start, to as number), start);
+  const end = to === undefined ? base.length : Math.max(start, clamped(to, base.length));
+  return sparseSlice(base, start, end, (item, at) => array.show(item, start + at));
+}
+
+/** The methods that find an item visit the holes too. */
+function loop(array: Items, name: Loop, visit: Visit): unknown {
+  if (array.density === "sparse" && !name.startsWith("find")) return visitSparse(array, name as Skipping, visit);
+  return Reflect.apply(array.base[name], array.base, [visit]);
 }
 
 function insert(array: Items, start: number, items: readonly unknown[]): number {
@@ -66,19 +94,31 @@ class ArrayCursor extends BaseIterator {
 
 function sort(array: Items, [compare]: unknown[]): object {
   const proxy = array.shown as unknown[];
+  if (array.holes > 0) {
+    const { length } = array.base;
+    const items = indexesOf(array.base).map((index) => itemAt(array, index));
+    items.sort(compare as Compare);
+    array.splice(0, length, items);
+    if (array.base.length < length) array.resize(length);
+    return proxy;
+  }
   // Engines differ in how they move empty slots, and read no item that is alone.
   if (array.base.length < 2 || array.base.includes(undefined))
     return Array.prototype.sort.call(proxy, compare as Compare);
-  const { spliceCount } = array;
+  const { version } = array;
   const items = shown(array, array.base, 0).sort(compare as Compare);
   // `compare` may have changed the array.
-  if (array.spliceCount === spliceCount) array.reorder(items);
+  if (array.version === version) array.reorder(items);
   else Object.assign(proxy, items);
   return proxy;
 }
 
 function searching(name: "includes" | "indexOf" | "lastIndexOf"): [string, Method] {
-  return [name, ({ base }, [item, ...from]) => Reflect.apply(base[name], base, [unwrap(item), ...from])];
+  const method: Method = ({ base, density }, [item, ...from]) =>
+    density === "sparse"
+      ? searchSparse(base, name, unwrap(item), from)
+      : Reflect.apply(base[name], base, [unwrap(item), ...from]);
+  return [name, method];
 }
 
 function callbackOf(name: string, callback: unknown): (...given: unknown[]) => unknown {
@@ -86,19 +126,17 @@ function callbackOf(name: string, callback: unknown): (...given: unknown[]) => u
   return callback as never;
 }
 
-function visiting(
-  name: "forEach" | "map" | "flatMap" | "some" | "every" | "findIndex" | "findLastIndex",
-): [string, Method] {
+function visiting(name: Loop): [string, Method] {
   const method: Method = (array, [callback, self]) => {
     const visit = callbackOf(name, callback);
     const each: Visit = (item, index) => visit.call(self, array.show(item, index), index, array.shown);
-    return Reflect.apply(array.base[name], array.base, [each]);
+    return loop(array, name, each);
   };
   return [name, method];
 }
 
-/** For the methods that return the items which a callback accepts. `loop` is a method that visits the same items. */
-function selecting(name: "filter" | "find" | "findLast", loop: "forEach" | "find" | "findLast"): [string, Method] {
+/** For the methods that return the items which a callback accepts. `via` is a method that visits the same items. */
+function selecting(name: "filter" | "find" | "findLast", via: "forEach" | "find" | "findLast"): [string, Method] {
   const method: Method = (array, [callback, self]) => {
     const accepts = callbackOf(name, callback);
     const accepted: unknown[] = [];
@@ -106,7 +144,7 @@ function selecting(name: "filter" | "find" | "findLast", loop: "forEach" | "find
       const item = array.show(held, index);
       return accepts.call(self, item, index, array.shown) && accepted.push(item);
     };
-    Reflect.apply(array.base[loop], array.base, [each]);
+    loop(array, via, each);
     return name === "filter" ? accepted : accepted[0];
   };
   return [name, method];
@@ -121,7 +159,12 @@ function reducing(name: "reduce" | "reduceRight"): [string, Method] {
       const item = array.show(held, index);
       return sum === NO_SUM ? item : add(sum, item, index, array.shown);
     };
-    const sum = Reflect.apply(array.base[name], array.base, [each, given.length > 1 ? given[1] : NO_SUM]);
+    const { base } = array;
+    const first = given.length > 1 ? given[1] : NO_SUM;
+    const sum =
+      array.density === "sparse"
+        ? liveIndexes(array, name === "reduce" ? 1 : -1).reduce((sum, index) => each(sum, base[index], index), first)
+        : Reflect.apply(base[name], base, [each, first]);
     if (sum === NO_SUM) throw new TypeError(`${name} of an empty array needs an initial value`);
     return sum;
   };
@@ -143,13 +186,7 @@ function replacements(): ReadonlyMap<string | symbol, unknown> {
         return take(array, clamped(given[0], length), Math.min(count, length), given.slice(2));
       },
     ],
-    [
-      "slice",
-      (array, [from, end]) => {
-        const start = clamped(from, array.base.length);
-        return shown(array, array.base.slice(start, end as number), start);
-      },
-    ],
+    ["slice", slice],
     ["sort", sort],
     ["toSorted", (array, [compare]) => shown(array, [...array.base], 0).sort(compare as Compare)],
     ["values", values],

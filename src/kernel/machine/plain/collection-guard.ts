@@ -7,9 +7,9 @@
  * @module
  */
 import { isObject } from "./data.ts";
-import { DELETED, type Entries, entriesToChange, MAPS, SETS } from "./entries.ts";
+import { Entries, MAPS, prepareEntries, SETS, type Storage } from "./entries.ts";
 import { type Collection, heldAt, newFacade } from "./facade.ts";
-import { type Change, Guard, stored, unwrap } from "./guard.ts";
+import { Guard, stored, unwrap } from "./guard.ts";
 
 /** A deleted entry returns to the end of a mirror. Up to this size, an undo restores the order too. */
 const MAX_REORDERED = 4096;
@@ -109,12 +109,16 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
 
   /** Adds an entry of a snapshot. */
   load(key: unknown, value: unknown): void {
-    (this.isMap ? MAPS : SETS).set(this.base as never, key, value);
+    this.storage.set(this.base, key, value);
     this.reflect(key, value);
   }
 
+  private get storage(): Storage<Collection> {
+    return this.isMap ? MAPS : SETS;
+  }
+
   private toChange(): Entries<Collection> {
-    return entriesToChange<Collection>(this, this.isMap ? MAPS : SETS);
+    return (this.draftToChange().changes ??= new Entries(this.base, this.storage));
   }
 
   set(key: unknown, value: unknown): void {
@@ -151,17 +155,18 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     return typeof facade.toJSON === "function" ? facade.toJSON(key) : {};
   }
 
-  prepare(): Change | undefined {
+  prepare(): number | undefined {
+    return prepareEntries(this, this.storage, this.draft!.changes!);
+  }
+
+  apply(): void {
     const entries = this.draft!.changes!;
-    const change = entries.prepare();
-    if (change === undefined || !this.#isMirrored) return change;
-    const apply = (): void => {
-      change.apply();
-      // The copy of a new object replaces it as a key, so the appended entries are added again in their order.
-      if (change.writes.some(([key]) => isObject(key))) for (const key of entries.appendedKeys()) this.unreflect(key);
-      for (const [key, value] of change.writes) if (value !== DELETED) this.reflect(key, value);
-    };
-    return { digest: change.digest, apply };
+    if (!this.#isMirrored) return entries.apply(this.run);
+    // The copy of a new object replaces it as a key, so the appended entries are added again in their order.
+    let hasObjectKey = false;
+    entries.forEachAppended((_value, key) => (hasObjectKey ||= isObject(key)));
+    if (hasObjectKey) for (const key of entries.appendedKeys()) this.unreflect(key);
+    entries.apply(this.run, (key, value) => this.reflect(key, value));
   }
 
   override undo(): void {

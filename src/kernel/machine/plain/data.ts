@@ -4,6 +4,7 @@
  */
 import { builtInName, isBytes, MAX_HOLES } from "../../protocol/codec/values.ts";
 import { isBuffer, turnIntoBuffer } from "../../util/buffers.ts";
+import { indexesIfHoles, lengthen } from "../../util/holes.ts";
 
 export const FEW_ITEMS = 16;
 
@@ -58,15 +59,23 @@ export function withoutPrototype(): Fields {
   return Object.setPrototypeOf({}, null);
 }
 
-/** Gives a shell the children of `source`, each passed through `convert`, in the order of the codec. */
+/**
+ * Gives a shell the children of `source`, each passed through `convert`, in the order of the codec. `convert` gets the
+ * key of a field, and the index of an item if holes are kept around it. Holes that are not kept become `undefined`.
+ */
 export function fill(
   shell: object,
   source: object,
   kind: Kind,
-  convert: (child: unknown, key?: string) => unknown,
+  convert: (child: unknown, key?: string | number) => unknown,
+  keepsHoles: boolean = false,
 ): object {
+  const indexes = keepsHoles ? indexesIfHoles(source) : undefined;
   if (kind === "Object") {
     for (const key of Object.keys(source)) setField(shell as Fields, key, convert((source as Fields)[key], key));
+  } else if (indexes !== undefined) {
+    const copy = lengthen(shell as unknown[], (source as unknown[]).length, indexes.length);
+    for (const index of indexes) copy[index] = convert((source as unknown[])[index], index);
   } else if (kind === "Array") {
     const items = source as readonly unknown[];
     for (let index = 0, holes = 0; index < items.length; index++) {
@@ -96,6 +105,7 @@ export interface Copying {
   readonly shellOf?: (source: object, kind: Kind) => object;
   /** Copies an object once for each place that holds it, as the codec does, and keeps what is too deep for that. */
   readonly asTree?: boolean;
+  readonly keepsHoles?: boolean;
 }
 
 /** Objects below this level are filled later, so that a long chain cannot overflow the stack. */
@@ -103,7 +113,7 @@ const MAX_RECURSION = 512;
 
 /** An object that the value holds twice is copied once, and what is not plain data is kept. */
 export function deepCopy<Value>(root: Value, how: Copying = {}): Value {
-  const { sourceOf, kindOf: kindFor = kindOf, shellOf: shellFor = exactShellOf, asTree = false } = how;
+  const { sourceOf, kindOf: kindFor = kindOf, shellOf: shellFor = exactShellOf, asTree = false, keepsHoles } = how;
   const copies = new Map<object, object>();
   const postponed: (() => void)[] = [];
   let level = 0;
@@ -116,8 +126,8 @@ export function deepCopy<Value>(root: Value, how: Copying = {}): Value {
     if (kind === undefined) return value;
     const shell = shellFor(source, kind);
     copies.set(value, shell);
-    if (++level < MAX_RECURSION) fill(shell, source, kind, copy);
-    else postponed.push(() => fill(shell, source, kind, copy));
+    if (++level < MAX_RECURSION) fill(shell, source, kind, copy, keepsHoles);
+    else postponed.push(() => fill(shell, source, kind, copy, keepsHoles));
     level--;
     if (asTree) copies.delete(value);
     return shell;

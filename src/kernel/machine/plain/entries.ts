@@ -5,7 +5,7 @@
  */
 import { keyDigest, mixed } from "../../util/digests.ts";
 import { type Fields, setField } from "./data.ts";
-import type { Change, Guard } from "./guard.ts";
+import type { Guard, Run } from "./guard.ts";
 
 /** Reads and writes one kind of container. */
 export interface Storage<Base> {
@@ -45,21 +45,43 @@ export const SETS: Storage<Set<unknown>> = {
 
 export const DELETED: unique symbol = /* @__PURE__ */ Symbol("deleted");
 
-type Write = readonly [key: unknown, value: unknown];
+export type Visit = (value: unknown, key: unknown) => void;
 
-/** @throws {TypeError} if the handler has returned */
-export function entriesToChange<Base extends object>(
-  guard: Guard<Base, Entries<Base>>,
+/** Each part is visited in the order of its first writes, on which the digest depends. */
+export interface WaitingChanges {
+  readonly isCleared: boolean;
+  /** Visits the new values of the base's keys, or `DELETED`. */
+  forEachReplaced(visit: Visit): void;
+  /** Visits the entries that follow those of the base. */
+  forEachAppended(visit: Visit): void;
+}
+
+/** See `Guard.prepare`. The digest depends on the order of the appended entries, as the container does. */
+export function prepareEntries<Base>(
+  { base, run }: Guard<Base>,
   storage: Storage<Base>,
-): Entries<Base> {
-  const draft = guard.openDraft();
-  if (draft.changes === undefined) guard.run.changing(guard);
-  return (draft.changes ??= new Entries(guard, storage));
+  changes: WaitingChanges,
+): number | undefined {
+  let writes = 0;
+  let digest = Number(changes.isCleared);
+  const write = (key: unknown, value: unknown): number => {
+    writes++;
+    run.adopt(key);
+    if (value !== DELETED) run.adopt(value);
+    return run.takeDigest();
+  };
+  changes.forEachReplaced((value, key) => {
+    if (!Object.is(value, storage.get(base, key))) digest = (digest + write(key, value)) | 0;
+  });
+  changes.forEachAppended((value, key) => {
+    digest = mixed(digest, write(key, value));
+  });
+  return writes === 0 && !changes.isCleared ? undefined : keyDigest(writes, digest);
 }
 
 /** Keys and values are unwrapped. */
-export class Entries<Base extends object> {
-  readonly #guard: Guard<Base>;
+export class Entries<Base extends object> implements WaitingChanges {
+  readonly #base: Base;
   readonly #storage: Storage<Base>;
   /** The new values of the base's keys, or `DELETED`. */
   #replaced: Map<unknown, unknown> | undefined;
@@ -70,8 +92,8 @@ export class Entries<Base extends object> {
   /** The base's keys as far as a loop has read them. Those before `first` are deleted, so no loop passes them again. */
   #order: { readonly keys: unknown[]; readonly rest: Iterator<unknown>; first: number } | undefined;
 
-  constructor(guard: Guard<Base>, storage: Storage<Base>) {
-    this.#guard = guard;
+  constructor(base: Base, storage: Storage<Base>) {
+    this.#base = base;
     this.#storage = storage;
   }
 
@@ -102,7 +124,7 @@ export class Entries<Base extends object> {
 
   get(key: unknown): unknown {
     if (!this.#isInBase(key)) return this.#appended?.get(key);
-    return this.#replaced?.has(key) ? this.#replaced.get(key) : this.#storage.get(this.#guard.base, key);
+    return this.#replaced?.has(key) ? this.#replaced.get(key) : this.#storage.get(this.#base, key);
   }
 
   set(key: unknown, value: unknown): void {
@@ -124,7 +146,7 @@ export class Entries<Base extends object> {
 
   /** Like the iterator of a `Map`, this sees the changes that its loop makes. It skips `start` keys of the base. */
   *keys(start = 0): Generator<unknown, undefined> {
-    const order = (this.#order ??= { keys: [], rest: this.#storage.keys(this.#guard.base), first: 0 });
+    const order = (this.#order ??= { keys: [], rest: this.#storage.keys(this.#base), first: 0 });
     for (let at = Math.max(start, order.first); !this.#isCleared; at++) {
       while (at >= order.keys.length) {
         const { done, value } = order.rest.next();
@@ -140,33 +162,28 @@ export class Entries<Base extends object> {
   }
 
   #isInBase(key: unknown): boolean {
-    return !this.#isCleared && this.#storage.has(this.#guard.base, key) && this.#replaced?.get(key) !== DELETED;
+    return !this.#isCleared && this.#storage.has(this.#base, key) && this.#replaced?.get(key) !== DELETED;
   }
 
-  /** The digest depends on the order of the appended entries, as the container does, and on no other order. */
-  prepare(): (Change & { readonly writes: readonly Write[] }) | undefined {
-    const { base, run } = this.#guard;
-    const storage = this.#storage;
-    const writes: Write[] = [];
-    let digest = Number(this.#isCleared);
-    const write = (key: unknown, value: unknown): number => {
-      writes.push([run.adopt(key), value === DELETED ? value : run.adopt(value)]);
-      return run.takeDigest();
+  forEachReplaced(visit: Visit): void {
+    this.#replaced?.forEach(visit);
+  }
+
+  forEachAppended(visit: Visit): void {
+    this.#appended?.forEach(visit);
+  }
+
+  /** `onSet` gets each entry as the base now holds it. */
+  apply(run: Run, onSet?: (key: unknown, value: unknown) => void): void {
+    const write: Visit = (value, key) => {
+      if (value === DELETED) return this.#storage.delete(this.#base, key);
+      const ownKey = run.adopted(key);
+      const ownValue = run.adopted(value);
+      this.#storage.set(this.#base, ownKey, ownValue);
+      onSet?.(ownKey, ownValue);
     };
-    this.#replaced?.forEach((value, key) => {
-      if (!Object.is(value, storage.get(base, key))) digest = (digest + write(key, value)) | 0;
-    });
-    this.#appended?.forEach((value, key) => {
-      digest = mixed(digest, write(key, value));
-    });
-    if (writes.length === 0 && !this.#isCleared) return undefined;
-    const apply = (): void => {
-      if (this.#isCleared) storage.clear?.(base);
-      for (const [key, value] of writes) {
-        if (value === DELETED) storage.delete(base, key);
-        else storage.set(base, key, value);
-      }
-    };
-    return { digest: keyDigest(writes.length, digest), apply, writes };
+    if (this.#isCleared) this.#storage.clear?.(this.#base);
+    this.forEachReplaced(write);
+    this.forEachAppended(write);
   }
 }

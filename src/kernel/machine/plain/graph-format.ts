@@ -8,11 +8,13 @@ import { markOf } from "../../protocol/codec/stored.ts";
 import { STATE_DEPTH, writeValue } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { Guard } from "./guard.ts";
-import { dataOf, Walk } from "./guarding.ts";
+import { dataOf, hasHoles, Walk } from "./guarding.ts";
 import { LeafGuard } from "./leaf-guard.ts";
 
 /** The first value of such a snapshot. Its slices follow. */
 export const GRAPH_FORMAT: string = "graph 1";
+/** The same from feature level 8, where arrays may have holes. */
+export const HOLEY_GRAPH_FORMAT: string = "graph 2";
 
 const SLICE_BYTES = 16 * 1024;
 
@@ -23,6 +25,7 @@ export const ARRAY = 0xda;
 export const MAP = 0xdb;
 export const SET = 0xdc;
 export const LINK = 0xdd;
+export const ARRAY_WITH_HOLES = 0xde;
 
 /** The state must not change until the last slice has been taken. @throws if it holds what is not plain data */
 export function* slicesOf(root: object): Generator<Uint8Array, undefined> {
@@ -34,7 +37,7 @@ export function* slicesOf(root: object): Generator<Uint8Array, undefined> {
       slice.varuint(repeats);
     } else if (!(value instanceof Guard)) writeUnguarded(slice, walk);
     else if (value instanceof LeafGuard) writeValue(slice, dataOf(value), STATE_DEPTH, markOf);
-    else writeHead(slice, value.base);
+    else writeHead(slice, value);
     if (slice.length < SLICE_BYTES) continue;
     yield slice.finish();
     slice.reset();
@@ -53,8 +56,13 @@ function writeUnguarded(slice: Writer, walk: Walk): void {
   }
 }
 
-function writeHead(slice: Writer, base: object): void {
-  if (Array.isArray(base)) {
+function writeHead(slice: Writer, guard: Guard): void {
+  const base = guard.base as object;
+  if (hasHoles(guard)) {
+    slice.u8(ARRAY_WITH_HOLES);
+    slice.varuint(guard.base.length);
+    slice.varuint(guard.base.length - guard.holes);
+  } else if (Array.isArray(base)) {
     slice.u8(ARRAY);
     slice.varuint(base.length);
   } else if (base instanceof Map || base instanceof Set) {

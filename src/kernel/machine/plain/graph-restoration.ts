@@ -5,11 +5,13 @@
 import { badMessage } from "../../protocol/codec/bytes.ts";
 import { StoredReader } from "../../protocol/codec/stored.ts";
 import { readValue } from "../../protocol/codec/values.ts";
+import { lengthen, MAX_ARRAY_LENGTH } from "../../util/holes.ts";
+import type { ArrayGuard } from "./array-guard.ts";
 import { CollectionGuard } from "./collection-guard.ts";
 import { FEW_ITEMS, type Fields, isObject, type Kind, kindOf, setField, withoutPrototype } from "./data.ts";
-import { ARRAY, LINK, MAP, OBJECT, OBJECT_WITHOUT_PROTOTYPE, SET } from "./graph-format.ts";
+import { ARRAY, ARRAY_WITH_HOLES, LINK, MAP, OBJECT, OBJECT_WITHOUT_PROTOTYPE, SET } from "./graph-format.ts";
 import type { Guard } from "./guard.ts";
-import { newGuard } from "./guarding.ts";
+import { hasHoles, newGuard } from "./guarding.ts";
 import { PlainState } from "./plain-state.ts";
 
 /** A container whose contents are being read. */
@@ -22,11 +24,16 @@ interface Unfilled {
   key: unknown;
 }
 
-/** Takes the values of a snapshot that follow `GRAPH_FORMAT`. */
+/** Takes the values of a snapshot that follow the name of its format. */
 export class GraphRestoration {
   /** By their numbers. */
   readonly #guards: Guard[] = [];
   readonly #path: Unfilled[] = [];
+  readonly #keepsHoles: boolean;
+
+  constructor(keepsHoles: boolean) {
+    this.#keepsHoles = keepsHoles;
+  }
 
   chunk(slice: unknown): void {
     if (!(slice instanceof Uint8Array)) throw badMessage("a slice of a state's snapshot is malformed");
@@ -35,7 +42,7 @@ export class GraphRestoration {
 
   finish(): PlainState {
     if (this.#guards.length === 0 || this.#path.length > 0) throw badMessage("the snapshot has no whole state");
-    return new PlainState(this.#guards[0]!, true, true);
+    return new PlainState(this.#guards[0]!, { keepsKinds: true, keepsHoles: this.#keepsHoles }, true);
   }
 
   #read(reader: StoredReader): void {
@@ -48,6 +55,10 @@ export class GraphRestoration {
     } else if (tag === ARRAY) {
       const count = reader.varuint();
       this.#open(new Array(Math.min(count, FEW_ITEMS)), "Array", count);
+    } else if (tag === ARRAY_WITH_HOLES && this.#keepsHoles) {
+      const [length, count] = [reader.varuint(), reader.varuint()];
+      if (count >= length || length > MAX_ARRAY_LENGTH) throw badMessage(`${count} items in ${length} slots`);
+      (this.#open(lengthen([], length, count), "Array", 2 * count) as ArrayGuard).holes = length - count;
     } else if (tag === MAP) this.#open(new Map(), "Map", 2 * reader.varuint());
     else if (tag === SET) this.#open(new Set(), "Set", reader.varuint());
     else if (tag === OBJECT) this.#open({}, "Object", 2 * reader.varuint());
@@ -61,10 +72,11 @@ export class GraphRestoration {
     }
   }
 
-  #open(base: object, kind: Kind, count: number): void {
+  #open(base: object, kind: Kind, count: number): Guard {
     const guard = newGuard(base, kind, true);
     if (this.#guards.push(guard) > 1) this.#place(guard);
     if (count > 0) this.#path.push({ guard, kind, count, taken: 0, key: undefined });
+    return guard;
   }
 
   #place(value: unknown): void {
@@ -73,10 +85,18 @@ export class GraphRestoration {
     const { guard, kind, key } = holder;
     const index = holder.taken++;
     if (holder.taken === holder.count) this.#path.pop();
-    if (kind === "Array") (guard.base as unknown[])[index] = value;
+    if (hasHoles(guard)) {
+      if (index % 2 === 0) holder.key = checkedIndex(value, (key as number | undefined) ?? -1, guard.base.length);
+      else guard.base[key as number] = value;
+    } else if (kind === "Array") (guard.base as unknown[])[index] = value;
     else if (kind !== "Set" && index % 2 === 0) holder.key = value;
     else if (guard instanceof CollectionGuard) guard.load(kind === "Set" ? value : key, value);
     else if (typeof key === "string") setField(guard.base as Fields, key, value);
     else throw badMessage("a key that is no string");
   }
+}
+
+function checkedIndex(index: unknown, previous: number, length: number): number {
+  if (typeof index === "number" && Number.isInteger(index) && index > previous && index < length) return index;
+  throw badMessage("an index that is out of order, or outside its array");
 }

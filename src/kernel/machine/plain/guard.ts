@@ -20,6 +20,8 @@ export interface GuardLink {
 export interface Run {
   /** Whether the rules of feature level 7 hold. */
   readonly isExact: boolean;
+  /** Whether an array keeps its holes, as from feature level 8. */
+  readonly keepsHoles: boolean;
   /** The guard of a value that this run has read, and any other value as it is. */
   unwrap(value: unknown): unknown;
   /** Has the guard released when the run ends. */
@@ -28,18 +30,14 @@ export interface Run {
   watch(leaf: Guard): void;
   /** Called before the first change of a container. */
   changing(guard: Guard): void;
-  /** What the state keeps for an unwrapped value. @throws if it is not plain data */
-  adopt(value: unknown): unknown;
+  /** Checks an unwrapped value, and makes what the state keeps for it. @throws if it is not plain data */
+  adopt(value: unknown): void;
+  /** What the state keeps for a value that has passed `adopt`. */
+  adopted(value: unknown): unknown;
   /** The digest of the values that were adopted since the last call. */
   takeDigest(): number;
   /** Discards whatever was not committed. */
   end(): void;
-}
-
-/** The checked changes of one guard. `apply` cannot fail. */
-export interface Change {
-  readonly digest: number;
-  apply(): void;
 }
 
 /** What one run has done to a guard. */
@@ -105,8 +103,11 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   /** What the facade of a collection holds for this object. It stays true for as long as the guard lives. */
   abstract newTwin(): object;
 
-  /** `undefined` if nothing has changed after all. Changes nothing. @throws like `adopt` */
-  abstract prepare(): Change | undefined;
+  /** Checks the run's changes, and returns their digest, or `undefined` if there are none. @throws like `adopt` */
+  abstract prepare(): number | undefined;
+
+  /** Makes the changes that `prepare` has checked. It cannot fail. */
+  abstract apply(): void;
 
   /** Lets `JSON.stringify` walk the guards, which is several times faster than through their proxies. */
   abstract toJSON(): unknown;
@@ -150,6 +151,13 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   openDraft(): Draft<Changes> {
     if (this.draft === undefined) this.run.hold(this);
     return (this.draft ??= new Draft());
+  }
+
+  /** The draft of a container that is about to change. @throws {TypeError} if the handler has returned */
+  draftToChange(): Draft<Changes> {
+    const draft = this.openDraft();
+    if (draft.changes === undefined) this.run.changing(this);
+    return draft;
   }
 
   /** A digest of the path to this object. The first call in a run fixes it, so that later reads do not affect it. */

@@ -3,6 +3,7 @@
  * @module
  */
 import { stepName } from "../../protocol/codec/values.ts";
+import { indexesOf } from "../../util/holes.ts";
 import { ArrayGuard } from "./array-guard.ts";
 import { CollectionGuard } from "./collection-guard.ts";
 import { FEW_ITEMS, type Fields, fill, isObject, type Kind, kindOf, setField, shellOf } from "./data.ts";
@@ -34,7 +35,7 @@ function guardOfKind(base: object, kind: Kind, isMirrored: boolean): Guard {
  * Turns data that nothing else holds into guards, in place, so that the heap never has two copies of it. An instance of
  * a class, which only `migrate` or a command before feature level 6 can store, gets no guard.
  */
-export function guarded(root: object, shape: "tree" | "graph"): object {
+export function guarded(root: object, shape: "tree" | "graph", keepsHoles: boolean = false): object {
   const known = shape === "graph" ? new Map<object, Guard>() : undefined;
   const unfilled: Guard[] = [];
   const guardOf = (value: unknown): unknown => {
@@ -49,8 +50,11 @@ export function guarded(root: object, shape: "tree" | "graph"): object {
     return guard;
   };
   const result = guardOf(root) as object;
-  for (let guard = unfilled.pop(); guard !== undefined; guard = unfilled.pop())
-    guard.base = withGuards(guard.base as object, guardOf);
+  for (let guard = unfilled.pop(); guard !== undefined; guard = unfilled.pop()) {
+    if (keepsHoles && guard instanceof ArrayGuard && guard.countHoles() > 0) {
+      for (const index of indexesOf(guard.base)) guard.base[index] = guardOf(guard.base[index]);
+    } else guard.base = withGuards(guard.base as object, guardOf);
+  }
   return result;
 }
 
@@ -76,6 +80,10 @@ export function dataOf(value: object): object {
   return value instanceof Guard ? (value.data as object) : value;
 }
 
+export function hasHoles(guard: Guard): guard is ArrayGuard {
+  return guard instanceof ArrayGuard && guard.holes > 0;
+}
+
 /** Visits the guard of each container once, in no particular order, which is faster than a `Walk`. */
 export function forEachContainer(root: object, visit: (guard: Guard) => unknown): void {
   const met = new Set<Guard>();
@@ -94,6 +102,7 @@ export function forEachContainer(root: object, visit: (guard: Guard) => unknown)
     visit(guard);
     const { base } = guard;
     if (base instanceof Map) base.forEach(meetEntry);
+    else if (hasHoles(guard)) for (const index of indexesOf(guard.base)) meet(guard.base[index]);
     else if (Array.isArray(base) || base instanceof Set) base.forEach(meet);
     else Object.values(base as Fields).forEach(meet);
   }
@@ -135,28 +144,29 @@ export class Walk {
     if (!(value instanceof Guard) || this.repeats !== undefined) return true;
     if (value.isShared) this.#sharedNumbers.set(value, this.#guards);
     this.#guards++;
-    if (!(value instanceof LeafGuard)) path.push(new Level(value.base));
+    if (!(value instanceof LeafGuard))
+      path.push(new Level(value.base, hasHoles(value) ? indexesOf(value.base) : undefined));
     return true;
   }
 }
 
-/** The place of a walk in one container. The keys and values of an object or a `Map` alternate. */
+/** The place of a walk in one container. Keys and values alternate in an object, a `Map` and an array with holes. */
 class Level {
   value: unknown;
   /** The key or the index of `value`. */
   key: unknown;
   readonly #base: object;
-  /** The items of an array, or the keys of an object. */
+  /** The items of an array, or the keys of an object or of an array with holes. */
   readonly #list: readonly unknown[] | undefined;
   readonly #entries: Iterator<[unknown, unknown], undefined> | undefined;
   #index = 0;
   #isAtKey = false;
   #valueOfKey: unknown;
 
-  constructor(base: object) {
+  constructor(base: object, indexes?: readonly number[]) {
     this.#base = base;
     if (base instanceof Map || base instanceof Set) this.#entries = base.entries();
-    else this.#list = Array.isArray(base) ? base : Object.keys(base);
+    else this.#list = indexes ?? (Array.isArray(base) ? base : Object.keys(base));
   }
 
   step(): boolean {

@@ -6,7 +6,7 @@
 import { crc32 } from "../../util/crc32.ts";
 import { keyDigest } from "../../util/digests.ts";
 import { exactShellOf } from "./data.ts";
-import { type Change, Guard } from "./guard.ts";
+import { Guard } from "./guard.ts";
 
 export type Leaf = Date | Uint8Array;
 
@@ -54,14 +54,16 @@ export class LeafGuard extends Guard<number | Uint8Array> {
     return leaf.toJSON === undefined ? leaf : leaf.toJSON();
   }
 
-  prepare(): Change | undefined {
+  prepare(): number | undefined {
     const { base, shown } = this;
-    if (typeof base !== "number") {
-      const bytes = shown as Uint8Array;
-      return areEqual(bytes, base) ? undefined : { digest: leafDigest(bytes), apply: () => base.set(bytes) };
-    }
+    if (typeof base !== "number") return areEqual(shown as Uint8Array, base) ? undefined : leafDigest(shown);
     const time = timeOf(shown as Date);
-    return Object.is(time, base) ? undefined : { digest: keyDigest(time), apply: () => (this.base = time) };
+    return Object.is(time, base) ? undefined : keyDigest(time);
+  }
+
+  apply(): void {
+    if (typeof this.base === "number") this.base = timeOf(this.shown as Date);
+    else this.base.set(this.shown as Uint8Array);
   }
 
   override release(): void {

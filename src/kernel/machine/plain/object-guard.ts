@@ -3,11 +3,18 @@
  * @module
  */
 import { type Fields, notPlain, setField } from "./data.ts";
-import { type Entries, entriesToChange, OBJECTS } from "./entries.ts";
-import { type Change, stored, unwrap } from "./guard.ts";
+import { type Entries, OBJECTS, prepareEntries } from "./entries.ts";
+import { FewFields } from "./few-fields.ts";
+import { stored, unwrap } from "./guard.ts";
 import { fieldOf, ProxyGuard } from "./proxy-guard.ts";
 
-export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
+export class ObjectGuard extends ProxyGuard<Fields, FewFields | Entries<Fields>> {
+  private toChange(): FewFields | Entries<Fields> {
+    const draft = this.draftToChange();
+    if (draft.changes instanceof FewFields && draft.changes.isFull) draft.changes = draft.changes.toEntries();
+    return (draft.changes ??= new FewFields(this.base));
+  }
+
   private hasOwn(key: string | symbol): boolean {
     return this.draft?.changes?.has(key) ?? Object.hasOwn(this.base, key);
   }
@@ -28,11 +35,11 @@ export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
   write(key: string | symbol, value: unknown): void {
     if (typeof key === "symbol") throw notPlain("a field whose key is a symbol");
     const item = stored(unwrap(value));
-    entriesToChange(this, OBJECTS).set(key, item);
+    this.toChange().set(key, item);
   }
 
   remove(key: string | symbol): boolean {
-    entriesToChange(this, OBJECTS).delete(key);
+    this.toChange().delete(key);
     return true;
   }
 
@@ -61,8 +68,12 @@ export class ObjectGuard extends ProxyGuard<Fields, Entries<Fields>> {
     return this.draft?.changes === undefined ? this.base : this.shown;
   }
 
-  prepare(): Change | undefined {
-    return this.draft?.changes?.prepare();
+  prepare(): number | undefined {
+    return prepareEntries(this, OBJECTS, this.draft!.changes!);
+  }
+
+  apply(): void {
+    this.draft!.changes!.apply(this.run);
   }
 }
 

@@ -2,14 +2,15 @@
  * A state without tables, from feature level 6.
  * @module
  */
+import type { Keeping } from "../../protocol/codec/stored.ts";
 import { encodeValue, STATE_DEPTH } from "../../protocol/codec/values.ts";
 import { type Measured, measureLeaf, type Overhead, STEP_WORK, workOf } from "../../protocol/machine-memory.ts";
 import { valuesOf } from "./aliases.ts";
 import { CollectionGuard } from "./collection-guard.ts";
 import { deepCopy } from "./data.ts";
-import { GRAPH_FORMAT, slicesOf } from "./graph-format.ts";
+import { GRAPH_FORMAT, HOLEY_GRAPH_FORMAT, slicesOf } from "./graph-format.ts";
 import { Guard } from "./guard.ts";
-import { dataOf, forEachContainer, Walk } from "./guarding.ts";
+import { dataOf, forEachContainer, hasHoles, Walk } from "./guarding.ts";
 
 /**
  * What guards add to the figures of `measureLeaf`, on a 64-bit V8. These include what a run holds for each object that
@@ -19,20 +20,32 @@ export const GUARD_BYTES: Overhead = { object: 160, largeObject: 700 };
 /** An entry of a mirror, and the twin of an object in it. */
 const MIRRORED_BYTES = 40;
 const TWIN_BYTES = 32;
+/** An engine allocates the holes of an array only while that takes less than a few hash tables of its items. */
+const HOLE_BYTES = 12;
+const MAX_HOLES_PER_ITEM = 10;
 
 export class PlainState {
   /** A guard, unless the state is an instance of a class. */
   readonly root: object;
   /** Whether the rules of feature level 7 hold. */
   readonly isExact: boolean;
+  /** Whether those of feature level 8 hold too. */
+  readonly keepsHoles: boolean;
   #lacksMirrors: boolean;
   /** The result of the last whole measurement. */
   #measuredBytes: number | undefined;
 
-  constructor(root: object, isExact: boolean, hasMirrors: boolean = false) {
+  constructor(root: object, { keepsKinds, keepsHoles }: Keeping, hasMirrors: boolean = false) {
     this.root = root;
-    this.isExact = isExact;
-    this.#lacksMirrors = isExact && !hasMirrors;
+    this.isExact = keepsKinds;
+    this.keepsHoles = keepsHoles;
+    this.#lacksMirrors = keepsKinds && !hasMirrors;
+  }
+
+  /** The same guards under the rules of a later feature level. */
+  under(rules: Keeping): PlainState {
+    if (this.isExact === rules.keepsKinds && this.keepsHoles === rules.keepsHoles) return this;
+    return new PlainState(this.root, rules, this.isExact && !this.#lacksMirrors);
   }
 
   /** Call this before the first run. An upgrade may fail until then, and leave the guards to the earlier rules. */
@@ -49,14 +62,14 @@ export class PlainState {
 
   /** Plain data, which may be changed freely. */
   copy(): object {
-    return deepCopy(this.root, { sourceOf: dataOf });
+    return deepCopy(this.root, { sourceOf: dataOf, keepsHoles: this.keepsHoles });
   }
 
   /** The values of a snapshot. The state must not change until the last. @throws if the state cannot be saved */
   *encoded(): Generator<Uint8Array, undefined> {
     if (!this.isExact) for (const value of valuesOf(this.root)) yield encodeValue(value, STATE_DEPTH);
     else {
-      yield encodeValue(GRAPH_FORMAT);
+      yield encodeValue(this.keepsHoles ? HOLEY_GRAPH_FORMAT : GRAPH_FORMAT);
       for (const slice of slicesOf(this.root)) yield encodeValue(slice);
     }
   }
@@ -101,6 +114,10 @@ export class PlainState {
 
 function bytesOf(guard: Guard): number {
   const data = dataOf(guard);
+  if (hasHoles(guard)) {
+    const holes = Math.min(guard.holes, MAX_HOLES_PER_ITEM * (1 + guard.base.length - guard.holes));
+    return measureLeaf(data) + GUARD_BYTES.object + holes * HOLE_BYTES;
+  }
   if (!(guard instanceof CollectionGuard))
     return measureLeaf(data) + (data instanceof Uint8Array ? GUARD_BYTES.largeObject / 2 : GUARD_BYTES.object);
   return measureLeaf(data) + GUARD_BYTES.largeObject + guard.base.size * (MIRRORED_BYTES + TWIN_BYTES);

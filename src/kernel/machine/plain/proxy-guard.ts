@@ -118,10 +118,14 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
     if (!Object.isExtensible(target)) return true;
     if (target === TWINS_OBJECT || target === TWINS_ARRAY) return false;
     const draft = this.openDraft();
+    this.shape(target);
     Object.defineProperties(target, Object.getOwnPropertyDescriptors(this.shown));
     draft.fixedTarget = target;
     return Reflect.preventExtensions(Object.setPrototypeOf(target, this.getPrototypeOf()));
   }
+
+  /** Prepares the empty target for the fields. */
+  protected shape(_target: object): void {}
 
   override release(): void {
     if (this.draft?.fixedTarget !== undefined) this.#proxy = undefined;

@@ -7,9 +7,10 @@ import { lossOf } from "../../protocol/codec/stored.ts";
 import { encodeShortLived, STATE_DEPTH } from "../../protocol/codec/values.ts";
 import { isBuffer } from "../../util/buffers.ts";
 import { keyDigest, mixed } from "../../util/digests.ts";
+import { ArrayGuard } from "./array-guard.ts";
 import { CollectionGuard } from "./collection-guard.ts";
 import { deepCopy, exactShellOf, fill, isObject, type Kind, kindOf, notPlain, shellOf } from "./data.ts";
-import { beginRun, type Change, endRun, Guard, guardBehind, isRunning, type Run, stored } from "./guard.ts";
+import { beginRun, endRun, Guard, guardBehind, isRunning, type Run, stored } from "./guard.ts";
 import { newGuard } from "./guarding.ts";
 import { type Leaf, leafDigest } from "./leaf-guard.ts";
 import type { PlainState } from "./plain-state.ts";
@@ -18,6 +19,7 @@ export class Transaction implements Run {
   /** The state for the handler. */
   readonly state: object;
   readonly isExact: boolean;
+  readonly keepsHoles: boolean;
   /** The guards to release, besides the leaves. */
   readonly #held: Guard[] = [];
   /** The containers with changes that are not committed. */
@@ -35,6 +37,7 @@ export class Transaction implements Run {
   constructor(state: PlainState) {
     const { root } = state;
     this.isExact = state.isExact;
+    this.keepsHoles = state.keepsHoles;
     beginRun(this);
     this.state = root instanceof Guard ? root.read(undefined, undefined) : root;
   }
@@ -71,13 +74,19 @@ export class Transaction implements Run {
     if (this.#changed.length > 0 || this.#leaves.length > 0) return result;
     const value = this.unwrap(result);
     const listsProxies = Array.isArray(value) && guardBehind(value[0]) !== undefined;
-    return listsProxies ? value.map((item) => this.unwrap(item)) : value;
+    // `map` would pass each slot of a sparse array.
+    return listsProxies && !value.includes(undefined) ? value.map((item) => this.unwrap(item)) : value;
   }
 
-  adopt(value: unknown): unknown {
-    const adopted = value instanceof Guard ? this.#adoptGuard(value) : this.#copy(value, STATE_DEPTH);
+  adopt(value: unknown): void {
+    if (value instanceof Guard) this.#adoptGuard(value);
+    else this.#copy(value, STATE_DEPTH);
     for (let fillNext = this.#postponed?.pop(); fillNext !== undefined; fillNext = this.#postponed?.pop()) fillNext();
-    return adopted;
+  }
+
+  adopted(value: unknown): unknown {
+    if (!isObject(value) || value instanceof Guard) return value;
+    return this.#adopted?.get(value) ?? this.unwrap(value);
   }
 
   #adoptGuard(guard: Guard): Guard {
@@ -119,13 +128,15 @@ export class Transaction implements Run {
 
   #fill(guard: Guard, shell: object, value: object, kind: Kind, levels: number): void {
     const isExact = this.isExact;
-    fill(shell, value, kind, (child, key) => {
-      if (key !== undefined) {
-        if (Object.getOwnPropertyDescriptor(value, key)?.get) throw notPlain(`the getter "${key}"`);
-        this.#digest = keyDigest(key, this.#digest);
-      }
+    const copyChild = (child: unknown, key?: string | number): unknown => {
+      if (typeof key === "string" && Object.getOwnPropertyDescriptor(value, key)?.get)
+        throw notPlain(`the getter "${key}"`);
+      if (key !== undefined) this.#digest = keyDigest(key, this.#digest);
       return this.#copy(child, levels - 1);
-    });
+    };
+    fill(shell, value, kind, copyChild, this.keepsHoles);
+    if (this.keepsHoles && guard instanceof ArrayGuard && guard.countHoles() > 0)
+      this.#digest = mixed(this.#digest, guard.holes);
     if (isExact && guard instanceof CollectionGuard) guard.mirror();
     this.#digest = mixed(this.#digest, kind === "Date" || kind === "Bytes" ? leafDigest(shell as Leaf) : kind.length);
     const hasOwnKind = kind === "Bytes" ? isBuffer(shell) : Object.getPrototypeOf(shell) === null;
@@ -141,15 +152,15 @@ export class Transaction implements Run {
   /** Returns a digest of what was written. @throws if a snapshot could not hold that, and then commits nothing */
   commit(): number {
     if (!isRunning(this)) throw new TypeError("a handler must not call into its node");
-    const changes: Change[] = [];
+    const prepared: Guard[] = [];
     let digest = 0;
     for (const guard of this.#leaves.length === 0 ? this.#changed : this.#changed.concat(this.#leaves)) {
-      const change = guard.prepare();
-      if (change === undefined) continue;
-      changes.push(change);
-      digest = (digest + mixed(mixed(guard.fixPlace(), 0), change.digest)) | 0;
+      const ofChanges = guard.prepare();
+      if (ofChanges === undefined) continue;
+      prepared.push(guard);
+      digest = (digest + mixed(mixed(guard.fixPlace(), 0), ofChanges)) | 0;
     }
-    for (const change of changes) change.apply();
+    for (const guard of prepared) guard.apply();
     this.#changed.length = 0;
     return digest;
   }
@@ -164,8 +175,9 @@ export class Transaction implements Run {
 }
 
 /** The value without proxies, for `structuredClone`, which refuses them. It drops the class of an instance anyway. */
-export function withoutProxies(value: unknown): unknown {
+export function withoutProxies(value: unknown, keepsHoles: boolean): unknown {
   return deepCopy(value, {
+    keepsHoles,
     kindOf: (object) => {
       const kind =
         kindOf(object) ?? (Object.prototype.toString.call(object) === "[object Object]" ? "Object" : undefined);

@@ -2,6 +2,7 @@
  * Saves and restores one machine's state, and reports the exceptions of its `snapshot` and `restore`.
  * @module
  */
+import { KEEPS_NOTHING } from "../../protocol/codec/stored.ts";
 import type { HandlerRules } from "../handler-rules.ts";
 import type { EncodedRestoration } from "../parts.ts";
 import { encodedState, isCopiedForMigrate, restorationOf, stateOf } from "../state.ts";
@@ -12,7 +13,7 @@ import type { MachineInstance } from "./instance.ts";
  * @throws {ViewstampError} `MachineFailed`, also from `next`
  */
 export function snapshotOf({ parts, state, isUsers, rules, faults }: MachineInstance): Iterator<Uint8Array> {
-  return encodedState(parts, state, isUsers && rules.keepsKinds, (part) => faults.must("snapshot", part));
+  return encodedState(parts, state, isUsers ? rules : KEEPS_NOTHING, (part) => faults.must("snapshot", part));
 }
 
 /** @throws {ViewstampError} `MachineFailed` if the `restore` of the machine throws, also from `chunk` and `finish` */
@@ -36,7 +37,7 @@ export function beginRestoration(machine: MachineInstance, version: number, rule
 export function saveState({ parts, state, isUsers, rules, faults }: MachineInstance): Iterator<Uint8Array> | undefined {
   if (isCopiedForMigrate(state)) return undefined;
   return faults.guard("snapshot", undefined, () =>
-    encodedState(parts, state, isUsers && rules.keepsKinds, (part) => part()),
+    encodedState(parts, state, isUsers ? rules : KEEPS_NOTHING, (part) => part()),
   );
 }
 

@@ -1,18 +1,46 @@
 /**
  * The values that users' machines store, from feature level 7 (docs/internals/disk-format.md#values). An object without
- * a prototype and a `Buffer` keep their kinds by a *mark* before their encoding. Messages have no marks.
+ * a prototype and a `Buffer` keep their kinds by a *mark* before their encoding. From level 8, an array keeps its holes.
+ * Messages have neither marks nor holes.
  * @module
  */
 import { isBuffer, turnIntoBuffer } from "../../util/buffers.ts";
+import { indexesIfHoles, lengthen, MAX_ARRAY_LENGTH } from "../../util/holes.ts";
 import { badMessage, Reader } from "./bytes.ts";
-import { builtInName, encodeShortLived, isBytes, type MarkReader, readValue, STATE_DEPTH } from "./values.ts";
+import {
+  ARRAY_WITH_HOLES,
+  builtInName,
+  deeper,
+  encodeShortLived,
+  isBytes,
+  type Marker,
+  type MarkReader,
+  readValue,
+  STATE_DEPTH,
+} from "./values.ts";
 
 const NO_PROTOTYPE = 0xd0;
 const BUFFER = 0xd1;
 
+/** What stored values keep at a feature level. */
+export interface Keeping {
+  /** A stored value reads back as the kind that it was, or the command fails, and any graph can be saved. */
+  readonly keepsKinds: boolean;
+  /** The empty slots of a stored array stay empty. This implies `keepsKinds`. */
+  readonly keepsHoles: boolean;
+}
+
+export const KEEPS_NOTHING: Keeping = { keepsKinds: false, keepsHoles: false };
+export const KEEPS_ALL: Keeping = { keepsKinds: true, keepsHoles: true };
+
 /** Like `encodeShortLived`. With `keepsKinds`, it also refuses a value that would not read back as it was. */
-export function encodeStored(value: unknown, keepsKinds: boolean): Uint8Array<ArrayBuffer> {
-  return encodeShortLived(value, STATE_DEPTH, keepsKinds ? markOrLossOf : undefined);
+export function encodeStored(value: unknown, { keepsKinds, keepsHoles }: Keeping): Uint8Array<ArrayBuffer> {
+  return encodeShortLived(value, STATE_DEPTH, keepsHoles ? markLossOrHolesOf : keepsKinds ? markOrLossOf : undefined);
+}
+
+/** For the values of a snapshot, where a loss is no reason to fail. */
+export function markerOf({ keepsKinds, keepsHoles }: Keeping): Marker | undefined {
+  return keepsHoles ? (value) => markOf(value) ?? indexesIfHoles(value) : keepsKinds ? markOf : undefined;
 }
 
 /** @throws {ViewstampError} `BadMessage` */
@@ -25,6 +53,7 @@ export function decodeStored(bytes: Uint8Array): unknown {
 
 export class StoredReader extends Reader implements MarkReader {
   readMarked(mark: number, levels: number): unknown {
+    if (mark === ARRAY_WITH_HOLES) return readArrayWithHoles(this, deeper(levels));
     // A mark counts as no level, so a chain of marks would overflow the stack.
     const isMarkedAgain = (this.u8() & 0xf0) === (NO_PROTOTYPE & 0xf0);
     this.offset--;
@@ -34,6 +63,19 @@ export class StoredReader extends Reader implements MarkReader {
       return Object.setPrototypeOf(value, null);
     throw badMessage(`0x${mark.toString(16)} begins no value`);
   }
+}
+
+function readArrayWithHoles(reader: Reader, levels: number): unknown[] {
+  const length = reader.varuint();
+  const count = reader.count(2);
+  if (count >= length || length > MAX_ARRAY_LENGTH) throw badMessage(`${count} items in ${length} slots`);
+  const array = lengthen([], length, count);
+  for (let left = count, index = -1; left > 0; left--) {
+    index += reader.varuint() + 1;
+    if (index >= length) throw badMessage("an index outside its array");
+    array[index] = readValue(reader, levels);
+  }
+  return array;
 }
 
 /** The mark that an object needs. */
@@ -46,6 +88,10 @@ export function markOf(value: object): number | undefined {
 
 function markOrLossOf(value: object): number | string | undefined {
   return markOf(value) ?? lossOf(value);
+}
+
+function markLossOrHolesOf(value: object): ReturnType<Marker> {
+  return markOrLossOf(value) ?? indexesIfHoles(value);
 }
 
 /** Describes an object of which the codec would drop a part. */

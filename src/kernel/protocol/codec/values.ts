@@ -26,7 +26,7 @@ const MAX_BIGINT_BYTES = 8192;
 const MAX_WORD = 0xffff_ffff_ffff_ffffn;
 const word = new DataView(new ArrayBuffer(8));
 
-/** A sparse array is as long as its greatest index, which a client may set to billions. */
+/** Holes that are not kept take a byte each, and a client may set an array's greatest index to billions. */
 export const MAX_HOLES = 65_536;
 
 /** The largest time of a Date. */
@@ -55,6 +55,8 @@ const OBJECT = 0xcc;
 const MAP = 0xcd;
 const SET = 0xce;
 const DATE = 0xcf;
+/** Only a `Marker` leads to this byte, and only a `MarkReader` accepts it. */
+export const ARRAY_WITH_HOLES = 0xd2;
 const SMALLEST_SHORT_INTEGER = -32;
 
 /** An object that is encoded as its `data`. */
@@ -62,8 +64,11 @@ export abstract class StandIn {
   abstract get data(): unknown;
 }
 
-/** Returns a byte to write before an object, or a reason to refuse the object. */
-type Marker = (value: object) => number | string | undefined;
+/**
+ * Returns a byte to write before an object, or a reason to refuse the object. For an array whose holes are to stay, it
+ * returns the indexes of the items.
+ */
+export type Marker = (value: object) => number | string | readonly number[] | undefined;
 
 /** A reader that accepts the bytes of a `Marker`. */
 export interface MarkReader {
@@ -348,6 +353,7 @@ class Encoder {
     }
     const mark = this.#marker?.(value);
     if (typeof mark === "string") throw this.#refusal(mark);
+    if (typeof mark === "object") return this.#arrayWithHoles(value as unknown[], mark);
     if (mark !== undefined) this.#writer.u8(mark);
     if (Array.isArray(value)) return this.#array(value);
     const prototype: unknown = Object.getPrototypeOf(value);
@@ -393,6 +399,21 @@ class Encoder {
       if (items[index] === undefined && !(index in items) && ++holes > MAX_HOLES)
         throw this.#refusal(`an array with more than ${MAX_HOLES} empty slots`);
       this.any(items[index]);
+    }
+    this.#depth--;
+  }
+
+  #arrayWithHoles(items: readonly unknown[], indexes: readonly number[]): void {
+    this.#writer.u8(ARRAY_WITH_HOLES);
+    this.#writer.varuint(items.length);
+    this.#writer.varuint(indexes.length);
+    const depth = this.#depth++;
+    let next = 0;
+    for (const index of indexes) {
+      this.#path[depth] = index;
+      this.#writer.varuint(index - next);
+      this.any(items[index]);
+      next = index + 1;
     }
     this.#depth--;
   }
@@ -536,7 +557,7 @@ function readDate(reader: Reader): Date {
   return new Date(time);
 }
 
-function deeper(depth: number): number {
+export function deeper(depth: number): number {
   if (depth === 0) throw badMessage("too many levels");
   return depth - 1;
 }

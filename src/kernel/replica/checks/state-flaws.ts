@@ -4,13 +4,12 @@
  */
 import { rowsOf } from "../../machine/table.ts";
 import { hasTables } from "../../machine/table-state.ts";
-import { builtInName, encodeValue, isBytes, MAX_HOLES, STATE_DEPTH, stepName } from "../../protocol/codec/values.ts";
+import { builtInName, encodeValue, isBytes, STATE_DEPTH, stepName } from "../../protocol/codec/values.ts";
 import { isBuffer } from "../../util/buffers.ts";
+import { indexesOf } from "../../util/holes.ts";
 
 /** `migrate` runs in a serving node, which must not pause for long. */
 export const MAX_EXAMINED_VALUES = 10_000;
-/** Empty slots are cheap to pass, so this many count as one value. */
-const HOLES_PER_VALUE = 16;
 /** Finding the named fields of an array lists all its indexes. */
 const MAX_LISTED_ITEMS = 256;
 const MAX_PATH_LENGTH = 200;
@@ -63,11 +62,9 @@ function entriesOf(value: unknown): Iterable<Entry> | undefined {
 }
 
 function* itemsOf(array: readonly unknown[]): Generator<Entry> {
-  for (let index = 0, holes = 0; index < array.length && holes <= MAX_HOLES; index++) {
-    if (index in array || ++holes % HOLES_PER_VALUE === 0) yield propertyOf(array, index);
-    if (holes > MAX_HOLES)
-      yield [index, undefined, `cannot be encoded: an array with more than ${MAX_HOLES} empty slots`];
-  }
+  let index = 0;
+  for (; index < array.length && index in array; index++) yield propertyOf(array, index);
+  for (const later of indexesOf(array, index)) yield propertyOf(array, later);
   if (array.length > MAX_LISTED_ITEMS) return;
   for (const key of Object.keys(array))
     if (!/^(0|[1-9]\d*)$/.test(key)) yield [key, undefined, "is a named field of an array, and is not saved"];

@@ -1,0 +1,120 @@
+/**
+ * What one run has done to an array: how to undo that, and what the commit must check. Neither takes much more memory
+ * than the array, however often the run changes each item.
+ * @module
+ */
+import { mixed } from "../../util/digests.ts";
+import { sparseSlice, sparseSplice } from "../../util/holes.ts";
+import {
+  appended,
+  convertEach,
+  dropRepetitions,
+  including,
+  NO_NUMBERS,
+  type NumberList,
+  numbersOf,
+} from "./number-list.ts";
+
+/** More arguments than this could overflow the stack. */
+const MAX_SPREAD = 1024;
+/** A splice in the log counts as this many items, which is about twice its memory. */
+const SPLICE_COST = 32;
+
+/** Before feature level 8, every array is treated as `full`, though it may have holes until the commit. */
+export type Density = "full" | "holey" | "sparse";
+
+interface Splice {
+  readonly start: number;
+  readonly inserted: number;
+  readonly removed: readonly unknown[];
+  readonly density: Density;
+  readonly previous: Splice | undefined;
+}
+
+export class ArrayChanges {
+  /** The array's holes before the run. */
+  readonly holes: number;
+  /** The size that a log of all changes would have, in items. */
+  cost = 0;
+  /** See `SparseArray.layout`. */
+  layout = 0;
+  /** The log, from its newest entry. It ends at `#copy`. */
+  #log: Splice | undefined;
+  /** The array as it was when the log became too costly. */
+  #copy: unknown[] | undefined;
+  /** The present indexes of the items that the handler has stored or deleted, possibly repeated. */
+  #written: NumberList = NO_NUMBERS;
+  /** The start and the growth of each splice that changed the length. */
+  #resizes: NumberList = NO_NUMBERS;
+
+  constructor(holes: number) {
+    this.holes = holes;
+  }
+
+  /** Call this before a change that replaces `count` slots of an array with this many items. */
+  willChange(array: readonly unknown[], items: number, density: Density, count: number): void {
+    this.cost += SPLICE_COST + count;
+    if (this.cost > items) this.#copy ??= density === "sparse" ? sparseSlice(array, 0, array.length) : array.slice();
+  }
+
+  /** Notes a splice of an array whose length was `length`. The inserted slots are not noted as written. */
+  spliced(length: number, start: number, removed: readonly unknown[], inserted: number, density: Density): void {
+    if (this.#copy === undefined) this.#log = { start, inserted, removed, density, previous: this.#log };
+    const growth = inserted - removed.length;
+    if (growth === 0) return;
+    this.#resizes = appended(appended(this.#resizes, start), growth);
+    if (start === length) return;
+    const end = start + removed.length;
+    convertEach(this.#written, (at) => (at < start ? at : at < end ? undefined : at + growth));
+  }
+
+  wrote(index: number): void {
+    this.#written = including(this.#written, index);
+  }
+
+  /** Each index once, in the order of the first writes. */
+  writtenIndexes(): readonly number[] | Uint32Array {
+    dropRepetitions(this.#written);
+    return numbersOf(this.#written);
+  }
+
+  /** The digest of how the array came to its length. */
+  digestOfLength(length: number): number {
+    const numbers = numbersOf(this.#resizes);
+    let digest = length;
+    for (let at = 0; at < numbers.length; at++) digest = mixed(digest, numbers[at]!);
+    return digest;
+  }
+
+  /** Returns the array as it was before the run, which may be another object. */
+  undone(changed: unknown[]): unknown[] {
+    const array = this.#copy ?? changed;
+    for (let splice = this.#log; splice !== undefined; splice = splice.previous)
+      spliced(array, splice.start, splice.inserted, splice.removed, splice.density);
+    return array;
+  }
+}
+
+/** `splice` for any number of items. Unless the array is `full`, it keeps all holes, also those of `items`. */
+export function spliced(
+  array: unknown[],
+  start: number,
+  count: number,
+  items: readonly unknown[],
+  density: Density,
+): unknown[] {
+  if (density === "sparse" || (density === "holey" && (items.length > MAX_SPREAD || items.includes(undefined))))
+    return sparseSplice(array, start, count, items);
+  if (start === 0 && count === 1 && items.length === 0 && (density === "full" || 0 in array)) return [array.shift()];
+  // A push and an assignment are several times faster without `splice`.
+  if (items.length === 1 && (start === array.length || (count === 1 && start in array))) {
+    const removed = start === array.length ? [] : [array[start]];
+    array[start] = items[0];
+    return removed;
+  }
+  if (items.length <= MAX_SPREAD) return array.splice(start, count, ...items);
+  const tail = array.splice(start + count);
+  const removed = array.splice(start);
+  for (const part of [items, tail]) for (const item of part) array.push(item);
+  return removed;
+}

@@ -1,0 +1,108 @@
+/**
+ * The changes to a few fields of an object, which wait like `Entries`. A command may change every record of a state, and
+ * the maps of `Entries` would take several times the memory of a small record.
+ * @module
+ */
+import { type Fields, setField } from "./data.ts";
+import { DELETED, Entries, OBJECTS, type Visit, type WaitingChanges } from "./entries.ts";
+import type { Run } from "./guard.ts";
+
+const MAX_CHANGES = 16;
+const NO_CHANGES: unknown[] = [];
+
+/** Values are unwrapped. */
+export class FewFields implements WaitingChanges {
+  readonly #base: Fields;
+  /** Keys and values in turns. The list is copied to grow, because `push` would reserve 16 further slots. */
+  #list: unknown[] = NO_CHANGES;
+  /** The base's keys, with their new values or `DELETED`, come before this index, and the appended fields after. */
+  #firstAppended = 0;
+
+  constructor(base: Fields) {
+    this.#base = base;
+  }
+
+  get isCleared(): boolean {
+    return false;
+  }
+
+  get isFull(): boolean {
+    return this.#list.length === 2 * MAX_CHANGES;
+  }
+
+  toEntries(): Entries<Fields> {
+    const entries = new Entries(this.#base, OBJECTS);
+    const repeat: Visit = (value, key) => (value === DELETED ? entries.delete(key) : entries.set(key, value));
+    this.#forEach(0, this.#list.length, repeat);
+    return entries;
+  }
+
+  has(key: string | symbol): boolean {
+    const at = this.#lastIndexOf(key);
+    return at < 0 ? Object.hasOwn(this.#base, key) : this.#list[at + 1] !== DELETED;
+  }
+
+  /** The object has the key. */
+  get(key: string | symbol): unknown {
+    const at = this.#lastIndexOf(key);
+    return at < 0 ? this.#base[key as string] : this.#list[at + 1];
+  }
+
+  set(key: string | symbol, value: unknown): void {
+    const at = this.#lastIndexOf(key);
+    if (at >= 0 && this.#list[at + 1] !== DELETED) this.#list[at + 1] = value;
+    else if (at >= 0 || !Object.hasOwn(this.#base, key)) this.#insert(this.#list.length, key, value);
+    else {
+      this.#insert(this.#firstAppended, key, value);
+      this.#firstAppended += 2;
+    }
+  }
+
+  delete(key: string | symbol): void {
+    const at = this.#lastIndexOf(key);
+    if (at >= this.#firstAppended) this.#list = this.#list.toSpliced(at, 2);
+    else if (this.has(key)) this.set(key, DELETED);
+  }
+
+  keys(): unknown[] {
+    const keys: unknown[] = Object.keys(this.#base).filter((key) => !this.#wasDeleted(key));
+    this.forEachAppended((_value, key) => keys.push(key));
+    return keys;
+  }
+
+  forEachReplaced(visit: Visit): void {
+    this.#forEach(0, this.#firstAppended, visit);
+  }
+
+  forEachAppended(visit: Visit): void {
+    this.#forEach(this.#firstAppended, this.#list.length, visit);
+  }
+
+  apply(run: Run): void {
+    const list = this.#list;
+    for (let at = 0; at < list.length; at += 2) {
+      if (list[at + 1] === DELETED) delete this.#base[list[at] as string];
+      else setField(this.#base, list[at] as string, run.adopted(list[at + 1]));
+    }
+  }
+
+  #forEach(start: number, end: number, visit: Visit): void {
+    for (let at = start; at < end; at += 2) visit(this.#list[at + 1], this.#list[at]);
+  }
+
+  #insert(at: number, key: unknown, value: unknown): void {
+    this.#list = this.#list.length === 0 ? [key, value] : this.#list.toSpliced(at, 0, key, value);
+  }
+
+  #lastIndexOf(key: unknown): number {
+    let at = this.#list.length - 2;
+    while (at >= 0 && this.#list[at] !== key) at -= 2;
+    return at;
+  }
+
+  #wasDeleted(key: string): boolean {
+    for (let at = 0; at < this.#firstAppended; at += 2)
+      if (this.#list[at] === key) return this.#list[at + 1] === DELETED;
+    return false;
+  }
+}
