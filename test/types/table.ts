@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { command, defineMachine, open, query, Table } from "viewstamp";
+import { command, defineMachine, open, query, type ReadonlyRow, Table } from "viewstamp";
 import { compiles, type Same, yes } from "./support.ts";
 
 type Json = string | number | null | Json[] | { [field: string]: Json };
@@ -57,6 +57,60 @@ compiles("a table takes its types from its entries", () => {
   const copy = new Table(table);
   yes<Same<typeof table, Table<string, Account>>>();
   yes<Same<typeof copy, Table<string, Account>>>();
+});
+
+compiles("every scan has the iterator helpers, and checks its bounds", () => {
+  const posts = new Table<[room: string, at: number], { text: string }>();
+  const texts = posts
+    .prefix(["lobby"], { reverse: true, after: ["lobby", 7] })
+    .map(([, { text }]) => text)
+    .toArray();
+  yes<Same<typeof texts, string[]>>();
+  posts.between(["a", 1], ["a", 9]).take(3);
+  posts.entries().take(1);
+  posts.reversed().drop(1);
+  posts.keys().filter(([room]) => room === "a");
+  posts.values().some(({ text }) => text === "");
+  posts.snapshot().toArray();
+  posts.keys() satisfies IterableIterator<[string, number]>;
+  // @ts-expect-error
+  posts.prefix([7]);
+  // @ts-expect-error
+  posts.between(["a"], ["b", 1]);
+  // @ts-expect-error
+  new Table<string, number>().prefix(["a"]);
+});
+
+compiles("an index is checked against its table, and by against its parts", () => {
+  const byTag = (account: Account) => [account.tags[0] ?? "", account.cents] as const;
+  const byCents = (account: ReadonlyRow<Account>) => (account.cents > 0 ? [account.cents] : undefined);
+  const init = () => ({ accounts: new Table<string, Account>(), payments: 0 });
+  const bank = { name: "bank", version: 1, init, commands: {} } as const;
+  const first = defineMachine({
+    ...bank,
+    indexes: { accounts: { byTag, byCents, inline: (row: Account) => [row.cents] } },
+  });
+  defineMachine({ ...first, version: 2, previous: first, indexes: { accounts: { byTag } } });
+  // @ts-expect-error
+  defineMachine({ ...bank, indexes: { acounts: { byTag } } });
+  // @ts-expect-error
+  defineMachine({ ...bank, indexes: { payments: { byTag } } });
+  // @ts-expect-error
+  defineMachine({ ...bank, indexes: { accounts: { byDate: (row: Account) => [row.opened] } } });
+  // @ts-expect-error
+  defineMachine({ ...bank, indexes: { accounts: { byName: (row: { name: string }) => [row.name] } } });
+
+  const { accounts } = init();
+  const found = accounts.by(byTag, ["gold"], { after: ["gold", 5, "ada"] }).next().value;
+  yes<Same<typeof found, [string, ReadonlyRow<Account>] | undefined>>();
+  accounts.by(byCents, [], { from: [5], reverse: true });
+  accounts.by(byCents, [5], { after: [5, "ada"] });
+  // @ts-expect-error
+  accounts.by(byTag, [5]);
+  // @ts-expect-error
+  accounts.by(byTag, ["gold"], { after: ["gold", "ada"] });
+  // @ts-expect-error
+  accounts.by("byTag");
 });
 
 compiles("the type of a row reaches the client, also after a migration", async () => {

@@ -132,6 +132,7 @@ export class IndexBuild implements Index, BuiltIndex {
   readonly partsOf: IndexFunction;
   readonly basis: Rows;
   readonly entries: Rows;
+  readonly #isFromScratch: boolean;
   /** `undefined` once the index is complete. */
   #rest: Iterator<[Key, Packed | undefined, Packed | undefined], undefined> | undefined;
 
@@ -140,6 +141,7 @@ export class IndexBuild implements Index, BuiltIndex {
     this.partsOf = partsOf;
     this.basis = rows.fork();
     this.entries = start?.entries.fork() ?? emptyEntries();
+    this.#isFromScratch = start === undefined;
     this.#rest = this.basis.differencesFrom(start?.basis ?? new Rows());
   }
 
@@ -169,7 +171,10 @@ export class IndexBuild implements Index, BuiltIndex {
     const bytes = (old?.length ?? 0) + (row?.length ?? 0);
     if (areSameBytes(old, row)) return COMPARISON_WORK + bytes;
     const move = moveOf(this, key, old, row);
-    if (move !== undefined) applyMove(this, move);
+    if (move === undefined) return ROW_WORK + bytes;
+    // Searching the tree takes most of the time, and `load` does that once instead of twice.
+    if (this.#isFromScratch) this.entries.load(ownKey(move[1]!), "");
+    else applyMove(this, move);
     return ROW_WORK + bytes;
   }
 }

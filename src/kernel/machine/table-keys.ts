@@ -10,8 +10,8 @@ export type Key = KeyPart | readonly KeyPart[];
 
 const ARRAY_BYTES = 72;
 
-/** Sorts after every part of a key, because "symbol" is the last of the types' names. */
-const LAST_PART = /* @__PURE__ */ Symbol() as unknown as KeyPart;
+/** Sorts after every part of a key, because "symbol" is the last of the types' names. All copies of this package share it. */
+const LAST_PART = /* @__PURE__ */ Symbol.for("viewstamp.lastPart") as unknown as KeyPart;
 
 /** A bound after every key that begins with these parts, and before every later one. */
 export function endOfPrefix(parts: readonly KeyPart[]): Key {

@@ -102,7 +102,7 @@ export class Rows {
     return old !== undefined;
   }
 
-  /** Adds a row of a snapshot, whose keys are distinct and need no copy. */
+  /** Adds a row to `free` rows. The key must be new, and its parts need no copy, like those of a snapshot. */
   load(key: Key, row: Packed): void {
     if (this.size === 0) this.#contents = emptyContents(kindOfKey(key));
     this.#store(typeof key === "object" ? key.slice() : key, row);

@@ -37,6 +37,8 @@ export const bank = defineMachine({
   ...calls,
 });
 
+const byCents = (account) => [account.cents];
+
 export const upgradedBank = () =>
   defineMachine({
     name: "bank",
@@ -44,5 +46,10 @@ export const upgradedBank = () =>
     previous: bank,
     migrate: (old) => ({ ...old, cards: new Table() }),
     init: () => ({ ...bank.init(), cards: new Table() }),
-    ...calls,
+    indexes: { accounts: { byCents } },
+    commands: calls.commands,
+    queries: {
+      ...calls.queries,
+      poorest: query(v.undefined(), ({ accounts }) => accounts.by(byCents).next().value[0]),
+    },
   });

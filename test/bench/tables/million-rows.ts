@@ -1,6 +1,6 @@
-// Three nodes with default options hold a million rows through snapshots, a restart, a catch-up and an upgrade, while
-// payments go on. Prints each phase's longest pause. Fails if a balance is wrong, or if a view change concerns another
-// node than the restarted one, so it needs an idle machine.
+// Three nodes with default options hold a million rows through snapshots, a restart, a catch-up and an upgrade that
+// adds an index, while payments go on. Prints each phase's longest pause. Fails if a balance is wrong, or if a view
+// change concerns another node than the restarted one, so it needs an idle machine.
 //
 //   node test/bench/tables/million-rows.ts [RUNTIME]
 import assert from "node:assert/strict";
@@ -13,7 +13,7 @@ import { textOf } from "../../harness/pause-probe.ts";
 import { freePorts } from "../../harness/ports.ts";
 import { until } from "../../harness/until.ts";
 import { getRuntime, root } from "../../runtimes.ts";
-import { BATCH, bank, idOf } from "./bank.ts";
+import { BATCH, bank, idOf, upgradedBank } from "./bank.ts";
 
 const ROWS = 1_000_000;
 const IDS = ["a", "b", "c"];
@@ -120,6 +120,8 @@ try {
   assert.deepEqual(await client.totals(), [ROWS, payments]);
   for (let from = 0; from < ROWS; from += BATCH)
     assert.deepEqual(await client.cents(from), cents.slice(from, from + BATCH));
+  await using upgraded = await connect({ cluster, machine: upgradedBank() });
+  assert.equal(await upgraded.poorest(), idOf(cents.indexOf(cents.reduce((a, b) => Math.min(a, b)))));
   console.log(`all balances are right after ${payments} payments`, (await statusOf("a")).memory);
 } finally {
   for (const child of children) child.signal("SIGKILL");

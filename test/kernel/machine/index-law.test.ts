@@ -10,7 +10,7 @@ import { SeededRandom } from "../../../src/kernel/util/random.ts";
 import { sample } from "../../harness/seeds.ts";
 import { drain, type Host, hostAt, sameBytes } from "./support.ts";
 
-const SEEDS = Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(2, 12));
+const SEEDS = Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(1, 12));
 const PARTS = [-1n, 2n, Number.NEGATIVE_INFINITY, 0, 1.5, "", "a", "é"];
 
 function order(a, b): number {

@@ -7,7 +7,9 @@ import type { MachineFault } from "../../machine/parts.ts";
 export function faultText({ machine, where, viewstamp, error }: MachineFault): string {
   const at = viewstamp === undefined ? "" : ` at ${viewstamp.vid}.${viewstamp.seqno}`;
   const why = error instanceof Error ? error.message : String(error);
-  const advice = where === "migrate" ? MIGRATE_ADVICE : where === "indexes" ? INDEX_ADVICE : "";
+  // The error names the index and the row. Its stack has no frame of the machine's code.
+  if (where === "indexes") return `machine "${machine}" cannot build its indexes: ${why}${INDEX_ADVICE}`;
+  const advice = where === "migrate" ? MIGRATE_ADVICE : "";
   return `machine "${machine}" failed in ${where}${at}: ${why}${lineOf(error)}${advice}`;
 }
 
