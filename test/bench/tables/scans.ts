@@ -63,6 +63,15 @@ function figuresFor(rows: number): Record<string, number> {
   };
   const megabytes = () => machine.memory.counted().bytes / 1e6;
   const restore = (chunks = drain(machine.snapshot())) => cpuUs(() => hostAt(v2).restore(chunks)) / 1000;
+  const build = () => {
+    const steps = machine.dryRunMigration();
+    const times: number[] = [];
+    for (let isDone = false; !isDone;) times.push(cpuUs(() => (isDone = steps.next().done)) / 1000);
+    return {
+      "build, ms": times.reduce((a, b) => a + b),
+      "its longest step, ms": times.reduce((a, b) => Math.max(a, b)),
+    };
+  };
   return {
     "get, µs": perCall("ask", "get"),
     "entries of 20, µs": perCall("ask", "entries"),
@@ -72,7 +81,7 @@ function figuresFor(rows: number): Record<string, number> {
     "whole table, µs a row": cpuUs(() => host.ask("m", "all")) / rows,
     "write without an index, µs": perCall("value", "bid"),
     "quota without an index, MB": megabytes(),
-    "build, ms": cpuUs(() => drain(machine.dryRunMigration())) / 1000,
+    ...build(),
     "switch, ms": cpuUs(() => machine.upgrade(newest, host.context())) / 1000,
     "quota with an index, MB": megabytes(),
     "write that keeps the parts, µs": perCall("value", "bid"),

@@ -144,7 +144,7 @@ test("a row that the index refuses keeps the old version running, until it is fi
   world.run(3000);
   call("put", [1, 5]);
   assert.is(versions(), "111");
-  assert.match([..."abc"].map((id) => world.node(id).core.status().problem).join(), /an index fails/);
+  assert.match([..."abc"].map((id) => world.node(id).core.status().trouble).join(), /an index fails/);
   restart("a", "b", "c");
   world.until("the switch", () => versions() === "222", 20_000);
 });
