@@ -9,8 +9,8 @@ import { ViewstampError } from "../protocol/errors.ts";
 import { suggestion } from "../util/spelling.ts";
 import { unlessThrown } from "../util/unless-thrown.ts";
 import type { Schema } from "./definition.ts";
-import { isThenable } from "./parts.ts";
 import type { Signature } from "./signature.ts";
+import { isThenable } from "./thenable.ts";
 import { fieldsAt, hasAsyncPart, isValibot, reachesPromise } from "./valibot-inspection.ts";
 
 /** Why a schema refused an input. */

@@ -11,7 +11,7 @@ import { unlessThrown } from "../util/unless-thrown.ts";
 import type { StateRestoration } from "./definition.ts";
 import type { HandlerRules } from "./handler-rules.ts";
 import { built, type Occasion } from "./handler-run.ts";
-import { isThenable, type Parts } from "./parts.ts";
+import type { Parts } from "./parts.ts";
 import { ALIASES_FORMAT, AliasRestoration } from "./plain/aliases.ts";
 import { deepCopy, shellOf } from "./plain/data.ts";
 import { GRAPH_FORMAT, HOLEY_GRAPH_FORMAT } from "./plain/graph-format.ts";
@@ -28,6 +28,7 @@ import {
   TableState,
   tableNames,
 } from "./table-state.ts";
+import { isThenable } from "./thenable.ts";
 
 /** `watchSnapshot` compares this many values. */
 const SAMPLED_VALUES = 100;

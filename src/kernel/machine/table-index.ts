@@ -6,6 +6,7 @@
 import { runningHandler } from "./running-handler.ts";
 import { compareKeys, isKeyPart, type Key, type KeyPart, ownKey } from "./table-keys.ts";
 import { type Packed, Rows, unpack } from "./table-rows.ts";
+import { isThenable } from "./thenable.ts";
 
 export type IndexFunction = (row: never) => unknown;
 
@@ -96,8 +97,6 @@ function entryFor({ name, partsOf }: IndexDefinition, key: Key, row: Packed): Ke
 }
 
 function checkedParts(result: unknown): KeyPart[] {
-  // An unhandled rejection would end the process.
-  if (result instanceof Promise) result.catch(() => {});
   if (!Array.isArray(result))
     throw new TypeError(
       `it must return an array of parts, or undefined to leave the row out, not ${described(result)}`,
@@ -112,8 +111,8 @@ function checkedParts(result: unknown): KeyPart[] {
 }
 
 function described(value: unknown): string {
-  if (value instanceof Date) return "a Date (use its getTime())";
-  if (value instanceof Promise) return "a promise";
+  if (Object.prototype.toString.call(value) === "[object Date]") return "a Date (use its getTime())";
+  if (isThenable(value)) return "a promise";
   if (Object(value) === value) return Array.isArray(value) ? "an array" : "an object";
   return isKeyPart(value) ? `a ${typeof value}` : String(value);
 }

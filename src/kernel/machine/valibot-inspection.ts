@@ -4,7 +4,7 @@
  * @module
  */
 import { type GenericSchema, pipe, safeParse } from "valibot";
-import { isThenable } from "./parts.ts";
+import { isThenable } from "./thenable.ts";
 
 type Part = Readonly<Record<string, unknown>>;
 type Callback = (...given: unknown[]) => unknown;

@@ -5,7 +5,8 @@
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import { type Hook, HookFailures } from "../hook-failures.ts";
-import { isThenable, type MachineHooks } from "../parts.ts";
+import type { MachineHooks } from "../parts.ts";
+import { isThenable } from "../thenable.ts";
 
 export class Faults {
   readonly hooks: HookFailures = new HookFailures();
