@@ -12,7 +12,7 @@ import { checkPrepaid } from "./prepaid-jobs.ts";
 import { type Fault, releasedFaultIn } from "./released-faults.ts";
 import { describe, drained, type Entry, Replica, SYSTEM, same, shown } from "./replica.ts";
 import { callKey } from "./schemas.ts";
-import { checkJobs, checkWaking } from "./stranded-jobs.ts";
+import { checkJobs, checkStarts, checkWaking } from "./stranded-jobs.ts";
 
 export interface Options {
   inputs?: Inputs;
@@ -73,6 +73,7 @@ export class Law {
     if (!isLocal(entry, call)) same(outcome, restored, () => "the outcome on a restored replica");
     this.#compare("the account", ({ machine }) => machine.memory.counted());
     checkWaking(replica, entry);
+    checkStarts(replica, entry);
     checkPrepaid(replica, entry);
     checkTokens(replica, entry);
 

@@ -3,7 +3,7 @@
 import type { Loose } from "../services/jobs/support.ts";
 import type { Generator } from "./generator.ts";
 import { type Entry, JOBS, type Replica } from "./replica.ts";
-import { unwokenQueue } from "./stranded-jobs.ts";
+import { startedAfterCancel, unwokenQueue } from "./stranded-jobs.ts";
 
 export interface Fault {
   name: string;
@@ -37,11 +37,16 @@ export const RELEASED_FAULTS: Fault[] = [
     shows: ({ thrown }) => /^value\.result.*more than 32 levels/.test(thrown),
   },
   {
-    name: "a record that frees an undo's reserve wakes no worker for the jobs that it held back",
+    name: "an entry that frees quota wakes no worker for the jobs that it held back",
     machine: JOBS,
-    lastVersion: 6,
-    shows: ({ state, call, replica, entry }) =>
-      call === "journal" && state.shortage !== undefined && unwokenQueue(replica, entry) !== undefined,
+    lastVersion: 7,
+    shows: ({ state, replica, entry }) => state.shortage !== undefined && unwokenQueue(replica, entry) !== undefined,
+  },
+  {
+    name: "a job starts before its ancestor's cancel has reached it",
+    machine: JOBS,
+    lastVersion: 7,
+    shows: ({ replica, entry }) => startedAfterCancel(replica, entry) !== undefined,
   },
 ];
 

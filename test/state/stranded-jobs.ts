@@ -15,10 +15,29 @@ export function unwokenQueue({ router, build, machine }: Replica, { now, calenda
   for (const [name, queue] of state.queues) {
     const { idle, woken } = queue.workers;
     if (idle.size === 0 || woken.size > 0 || build.freeSlotsOf(queue, now + calendarOffset) <= 0) continue;
-    // A full state limits the running jobs of all queues together. When one ends, only its own queue is woken.
-    if (state.shortage?.freeBytes <= state.shortage?.reserveBytes / 4 && queue.ready.held > 0) continue;
     if ([...idle].some(([, worker]) => build.nextJob(state, queue, worker))) return name;
   }
+}
+
+/** No attempt begins below a cancelled job that the cancel has yet to reach. */
+export function checkStarts(replica: Replica, entry: Entry): void {
+  const job = startedAfterCancel(replica, entry);
+  if (job !== undefined) throw new Error(`a job starts after the cancel of an ancestor\n${shown(job)}`);
+}
+
+export function startedAfterCancel({ router, build }: Replica, { seqno }: Entry) {
+  const { state } = router.find(JOBS);
+  const isBelowCancel = ({ queue, id, extras }): boolean => {
+    const parent = extras.parent && state.job(extras.parent.queue, extras.parent.id);
+    const open = parent && new build.Journal(state, parent).latest(extras.parent.name);
+    if (extras.undoing || open?.state !== "open" || open.child?.id !== id || open.child.queue !== queue) return false;
+    if (parent.state === "cancelled" && !parent.extras.undoing) return true;
+    if (parent.extras.undoing?.outcome === "cancelled" && !parent.extras.undoing.wasReopened) return true;
+    return !["done", "failed"].includes(parent.state) && isBelowCancel(parent);
+  };
+  for (const [key] of state.workers)
+    for (const job of state.heldBy(key))
+      if (job.holder.token >> 24n === BigInt(seqno) && isBelowCancel(job)) return job;
 }
 
 /** Reads every job, so it runs only on a replica that was just restored. */

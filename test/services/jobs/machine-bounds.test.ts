@@ -48,6 +48,45 @@ test("whatever cancels, retries, ticks and restores came before, the children en
   }
 });
 
+test("no descendant starts after a cancel that has yet to reach it, and other jobs start at once", () => {
+  const many = new Replica();
+  // The last child is the first to start. Its own child is the first after that.
+  const childOf = (n) => ({ kind: "child", name: `${n}`, job: { queue: "c", id: `${n}`, priority: n } });
+  begin(many, PARENT, times(1200, childOf));
+  const [{ id, token }] = workOnChildren(many).jobs;
+  const records = [{ kind: "child", name: "g", job: { queue: "c", id: "grandchild", priority: 9999 } }];
+  many.run("journal", { queue: "c", id, token, from: 0, records }, B);
+  many.run("add", { queue: "c", id: "other", priority: 1150 });
+  for (const plan of ["cancel", "cancel restore", "cancel end remove", "cancel end retry"]) {
+    let replica = many.restored();
+    for (const step of plan.split(" ")) {
+      if (step === "restore") replica = replica.restored();
+      else if (step === "end") replica.endSession(A);
+      else assert.is(replica.run(step, PARENT), true, plan);
+    }
+    const isRetried = plan.endsWith("retry");
+    assert.equal(ids(workOnChildren(replica)), [isRetried ? "grandchild" : "other"], plan);
+    if (isRetried) continue;
+    for (let reply = workOnChildren(replica); !reply.isIdle; reply = workOnChildren(replica))
+      assert.equal(ids(reply), [], plan);
+    replica.advance(0);
+    assert.is(replica.ask("counts", "c").cancelled, 1201, plan);
+  }
+});
+
+test("a cancel under way stops neither a child that was retried by hand, nor those of a parent that has ended", () => {
+  const replica = family(1200);
+  const records = [{ kind: "child", name: "n", job: { queue: "c", id: "orphan", priority: 1 } }];
+  replica.run("cancel", PARENT);
+  replica.run("remove", PARENT);
+  replica.work(A, 0, [done(begin(replica, PARENT, records))], WORKER);
+  assert.equal(ids(workOnChildren(replica)), ["orphan"]);
+  replica.run("retry", { queue: "c", id: "0" });
+  let started: string[] = [];
+  while (started.length === 0) started = ids(workOnChildren(replica));
+  assert.equal(started, ["0"]);
+});
+
 test("a child that still ran when its parent was retried runs again, first of its key, once its handler has ended", () => {
   const replica = family(2, { key: "k" });
   const [running] = workOnChildren(replica).jobs;

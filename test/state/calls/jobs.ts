@@ -1,10 +1,11 @@
 // The calls of the jobs machine.
 
 import { encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
+import { JOB_LEVELS } from "../../../src/services/jobs/machine/levels.ts";
 import { positionAt } from "../../../src/services/jobs/machine/stream-calls.ts";
 import type { Loose } from "../../services/jobs/support.ts";
 import type { Actions, Generator } from "../generator.ts";
-import { JOBS } from "../replica.ts";
+import { JOBS, SYSTEM } from "../replica.ts";
 
 const QUEUES = ["q", "r", "q\u20ac"];
 /** UTF-8 would sort these differently from JavaScript, and cannot hold the lone surrogate. */
@@ -279,6 +280,14 @@ export function jobCalls(g: Generator) {
     stop(parent);
     run("retry", { ...parent, ...(hasSagas() && maybe({ failedSteps: true })) });
   };
+  /** Workers call before the ticks that pass the cancel on. */
+  const cancelFanOut = () => {
+    const [one, to] = [attempt(), queue()];
+    const childOf = (index) => ({ kind: "child", name: `${g.seqno}.${index}`, job: { queue: to, priority: 9 + index } });
+    append(some(6, childOf), one);
+    run("cancel", ref(pick(one, one, ...parents)));
+    work(queues.indexOf(to));
+  };
   const tryStep = () => append([{ kind: "step", name: "flaky", error: pick("boom", "boom", undefined) }]);
 
   const retained = () => maybe({ count: pick(0, 2) }, { ms: pick(0, 100) }, { count: 20_000, ms: 300 });
@@ -373,6 +382,25 @@ export function jobCalls(g: Generator) {
     reported = [...reported, one].slice(-10);
     asReaders(() => (chance(0.5) ? run("follow", { queue, ids: [id] }) : run("releaseResult", { queue, id })));
   };
+  /** Leaves a fresh job held back by one byte beside an idle worker. Whatever frees quota next must wake that. */
+  const holdBack = () => {
+    const [one, step] = [attempt(), name()];
+    if (g.versions[SYSTEM] < JOB_LEVELS.shortages || !hasSagas() || one.worker === undefined) return;
+    append([note("started", step)], one);
+    const fresh = { queue: one.queue, id: run("add", { queue: one.queue })?.id };
+    const setFree = (freeBytes: number) =>
+      g.entry("tick", { room: { shortage: { freeBytes, reserveBytes: 200, maxBegunBytes: 1e6 } } });
+    let freeBytes = 0;
+    for (let bit = 2 ** 14; bit >= 1; bit /= 2) {
+      setFree(freeBytes + bit);
+      if (ask("get", fresh)?.heldBy === "memory") freeBytes += bit;
+    }
+    setFree(freeBytes);
+    answerWakes();
+    g.session = one.session;
+    work(one.worker, () => false);
+    append([pick(note("void", step), { kind: "step", name: step })], one);
+  };
   const addMany = (queue: string) => run("addMany", { queue, jobs: some(3, () => orLarge(queue, job(), "data")) });
   const send = (ref) => run("send", orLarge(ref.queue, { ...ref, ...stepValue() }, "value"));
 
@@ -395,6 +423,7 @@ export function jobCalls(g: Generator) {
       () => run("reschedule", { ...jobIn(...UNFINISHED), ...pick({ at: g.date + 9 }, { delayMs: pick(0, 70) }) }),
     ],
     restartParent: [isFocused ? 6 : 1, restartParent],
+    cancelFanOut: [1, cancelFanOut],
     tryStep: [isFocused ? 6 : 1, tryStep],
     send: [4, () => send(jobIn("delayed", "running"))],
     cancel: [2, () => run("cancel", { ...jobIn(...UNFINISHED), ...(hasSagas() && { undo: maybe(true, false) }) })],
@@ -405,6 +434,7 @@ export function jobCalls(g: Generator) {
     remove: [1, () => run("remove", jobIn(...FINISHED))],
     follow: [2, () => run("follow", { queue: queue(), ids: some(3, () => anyJob().id), maxBytes: seldom(50) })],
     awaitLarge: [1, awaitLarge],
+    holdBack: [0.5, holdBack],
     prune: [1, () => run("prune", { queue: queue(), state: pick(...FINISHED) })],
     retryAll: [1, () => run("retryAll", bulk("failed", "cancelled"))],
     cancelAll: [1, () => run("cancelAll", bulk(...UNFINISHED))],

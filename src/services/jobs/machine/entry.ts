@@ -8,7 +8,7 @@ import { addEndJob } from "./end-jobs.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";
 import { ENTRY_BUDGET } from "./limits.ts";
-import { isAtRunningLimit } from "./quota/thresholds.ts";
+import { isAtRunningLimit, runsMostWhenFull } from "./quota/thresholds.ts";
 import type { JobsRules } from "./rules.ts";
 import type { Tables } from "./state/tables.ts";
 import { runWakeUps, wakeAllQueues, wakeForJobs } from "./workers/waking.ts";
@@ -33,6 +33,9 @@ export function execute<Result>(
   const wasBehind = tables.hasDeferredWork;
   if (rules.admitsChildren && tables.shortage !== undefined) tables.parentQueues = new Set();
   const limitedQueues = isAtRunningLimit(tables) ? tables.queues.size : 0;
+  if (rules.wakesWhenFreed && (tables.shortage !== undefined || limitedQueues > 0))
+    tables.ledger.changedQueues = new Set();
+  const ranMost = rules.wakesWhenFreed && runsMostWhenFull(tables);
   try {
     const result = change(execution);
     if (!wasBehind) continueDeferredWork(execution);
@@ -40,7 +43,8 @@ export function execute<Result>(
   } finally {
     for (const job of execution.ended) addEndJob(execution, job);
     tables.largeValues.freeUnused();
-    wakeParentQueues(execution);
+    wakeChangedQueues(execution);
+    if (ranMost && !runsMostWhenFull(tables)) wakeAllQueues(execution);
     // The limit is common to all queues, and their shares above it grow when one of them goes.
     if (limitedQueues > 0 && (!isAtRunningLimit(tables) || tables.queues.size < limitedQueues))
       wakeAllQueues(execution);
@@ -51,11 +55,13 @@ export function execute<Result>(
 }
 
 /**
- * A child that has ended or shrunk may have held its parent's queue back. Replicas differ in the order of some writes.
+ * A queue is held back by its own account and by that of its children, so any change of those may let a job start.
+ * Replicas differ in the order of some writes.
  */
-function wakeParentQueues(execution: Execution): void {
+function wakeChangedQueues(execution: Execution): void {
   const { tables } = execution;
-  if (tables.parentQueues === undefined) return;
-  for (const name of [...tables.parentQueues].sort()) wakeForJobs(execution, name);
-  tables.parentQueues = undefined;
+  const { parentQueues, ledger } = tables;
+  if ((parentQueues ?? ledger.changedQueues) === undefined) return;
+  for (const name of [...(parentQueues ?? []), ...(ledger.changedQueues ?? [])].sort()) wakeForJobs(execution, name);
+  tables.parentQueues = ledger.changedQueues = undefined;
 }

@@ -117,8 +117,10 @@ const filtered = { names: () => [] };
 const named = { names: (queue: string) => [queue] };
 
 function onQuotaTick(tables: Tables, tick: QuotaTick, ctx: StepContext, rules: JobsRules): void {
-  if ("keepBytes" in tick) drop(tables, tick.keepBytes);
-  else if ("shortage" in tick) {
+  if ("keepBytes" in tick) {
+    if (rules.wakesWhenFreed) execute(tables, ctx, rules, () => drop(tables, tick.keepBytes));
+    else drop(tables, tick.keepBytes);
+  } else if ("shortage" in tick) {
     if (rules.heedsShortages)
       execute(tables, ctx, rules, (execution) => setShortage(execution, tick.shortage ?? undefined));
   } else if (rules.prepaysJobs)

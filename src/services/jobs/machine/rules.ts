@@ -121,6 +121,10 @@ const FIRST_VERSIONS = {
   holdsLargeValues: 7,
   /** A job with steps fails if its result cannot be stored, so that a retry can finish it. */
   failsWithoutResult: 7,
+  /** Whatever frees quota wakes the queues that it has held back. */
+  wakesWhenFreed: 8,
+  /** A job that a cancel has yet to reach is cancelled when it would start. */
+  cancelsBeforeStart: 8,
 } as const;
 
 export type JobsRules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

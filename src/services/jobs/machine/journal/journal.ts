@@ -266,7 +266,7 @@ export class Journal {
     removed.reverse();
     if (kept.length === 0) return removed;
     // A record that moves must not slip behind a cascade.
-    const cascade = this.#cascades.get(this.#ref!.id);
+    const cascade = this.#cascades.rows.get(this.#ref!.id);
     if (cascade !== undefined)
       this.#cascades.set(this.#ref!.id, { ...cascade, next: Math.min(cascade.next, this.length) });
     const moved = new Map<number, number>();

@@ -9,6 +9,7 @@ import type { Execution } from "../execution.ts";
 import {
   FAN_OUT,
   MAX_FAN_OUT_DELAY_MS,
+  MAX_GENERATIONS,
   MAX_QUOTA_RETRY_MS,
   MIN_FAN_OUT_DELAY_MS,
   MIN_QUOTA_RETRY_MS,
@@ -176,8 +177,21 @@ export function childOf(
 
 /** Whether an unfinished parent has an open record for the job. */
 export function isAwaited(tables: Tables, child: Job): boolean {
-  const call = child.extras.parent && openCallOf(tables, child.extras.parent, child);
-  return call !== undefined && !isFinished(call.parent.state) && !isUndoing(call.parent);
+  return awaitingParentOf(tables, child) !== undefined;
+}
+
+/** The job, and the ancestors that await it through open records, nearest first. */
+export function awaitingLineOf(tables: Tables, job: Job): Job[] {
+  const line: Job[] = [];
+  for (let next: Job | undefined = job; next && line.length <= MAX_GENERATIONS; next = awaitingParentOf(tables, next))
+    line.push(next);
+  return line;
+}
+
+/** The parent, if it has an open record for the job, and is neither finished nor being undone. */
+function awaitingParentOf(tables: Tables, child: Job): Job | undefined {
+  const parent = child.extras.parent && openCallOf(tables, child.extras.parent, child)?.parent;
+  return parent === undefined || isFinished(parent.state) || isUndoing(parent) ? undefined : parent;
 }
 
 /** The link of a job that ends. It notes a saga, because the parent's row may be gone before the child is retried. */

@@ -95,6 +95,8 @@ export class Ledger extends Balance {
   droppableOutsideBytes = 0;
   /** What the children of each queue's jobs count as begun in other queues. */
   readonly childBytes: Map<string, number> = new Map();
+  /** Only during an entry that may hold jobs back: the queues whose balance it has changed. */
+  changedQueues: Set<string> | undefined;
   readonly #costs: CostModel;
   readonly #store: JobStore;
   readonly #queues: Map<string, QueueBalance> = new Map();
@@ -315,6 +317,7 @@ export class Ledger extends Balance {
   #add(name: string, queue: QueueBalance, bytes: number): void {
     this.bytes += bytes;
     queue.bytes += bytes;
+    this.changedQueues?.add(name);
     if (queue.bytes === 0) this.#queues.delete(name);
   }
 }

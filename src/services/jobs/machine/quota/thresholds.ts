@@ -45,9 +45,13 @@ export function isHeldBack(tables: Tables, queue: JobQueue): boolean {
 }
 
 /** A job is unpacked onto the heap when it starts, so a full state runs only a fixed number. */
-export function holdsBackAllJobs({ shortage, counts }: Tables, { ready }: JobQueue): boolean {
+export function runsMostWhenFull({ shortage, counts }: Tables): boolean {
   if (shortage === undefined || shortage.freeBytes > shortage.reserveBytes * SHORTAGE.slack) return false;
-  return counts.running >= MAX_RUNNING_WHEN_FULL && ready.held > 0;
+  return counts.running >= MAX_RUNNING_WHEN_FULL;
+}
+
+export function holdsBackAllJobs(tables: Tables, { ready }: JobQueue): boolean {
+  return runsMostWhenFull(tables) && ready.held > 0;
 }
 
 export function isAtRunningLimit({ ledger, maxRunningBytes = Infinity }: Tables): boolean {

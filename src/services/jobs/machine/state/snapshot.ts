@@ -149,7 +149,7 @@ export function* snapshotOf(state: Tables, version: JobsVersion): Generator<unkn
       SMALL_ROW_BYTES + row.outcome.length,
     ]),
     slices("endedSessions", state.endedSessions.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
-    slices("cascades", state.cascades.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
+    slices("cascades", state.cascades.rows.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
     slices("discardedJournals", state.discardedJournals.snapshot(), (entry) => [entry, SMALL_ROW_BYTES]),
     codec.jobs(state, records, codec),
     recordSlices("journals", readAll([state.journals.handles()], records.read)),

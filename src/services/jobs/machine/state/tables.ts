@@ -34,6 +34,7 @@ import { unpack } from "../store/packing.ts";
 import { type Handle, MemoryRecords, type Records } from "../store/records.ts";
 import { Stream } from "../store/streams.ts";
 import { throttledUntil } from "../workers/rate.ts";
+import { Cascades } from "./cascades.ts";
 import { RecentChanges } from "./changes.ts";
 import { standInFor } from "./encoded.ts";
 import { HeldResults } from "./held-results.ts";
@@ -43,7 +44,6 @@ import { JobQueue } from "./queue.ts";
 import { type FinishCounts, RecentOutcomes } from "./recent.ts";
 import {
   byState,
-  type Cascade,
   expiryOf,
   type GroupState,
   holdsKeyAfterFailure,
@@ -130,8 +130,7 @@ export class Tables {
   readonly finished: VersionedMap<string, Readonly<Record<FinishedState, number>>> = new VersionedMap();
   /** By the `jobKey` of queue and group. */
   readonly groups: VersionedMap<string, GroupState> = new VersionedMap();
-  /** By the id of the parent's journal. */
-  readonly cascades: VersionedMap<number, Cascade> = new VersionedMap((a, b) => a - b);
+  readonly cascades: Cascades = new Cascades();
   /** The length of each journal that has lost its job and is not freed yet, by its id. */
   readonly discardedJournals: VersionedMap<number, number> = new VersionedMap((a, b) => a - b);
   readonly heldResults: HeldResults = new HeldResults(this.largeValues);
@@ -370,7 +369,7 @@ export class Tables {
 
   #discard(journal: JournalRef): void {
     if (journal.partBytes !== undefined) this.largeValues.releaseJournal(journal.id);
-    const isDeferred = this.rules.boundsEntries && (journal.length > SHORT_JOURNAL || this.cascades.has(journal.id));
+    const isDeferred = this.rules.boundsEntries && (journal.length > SHORT_JOURNAL || this.cascades.rows.has(journal.id));
     if (isDeferred) this.discardedJournals.set(journal.id, journal.length);
     else this.journals.delete(journal);
   }

@@ -7,9 +7,11 @@ import type { SessionId } from "../../../../kernel/protocol/session.ts";
 import type { FollowAnswer, FollowInput, WorkInput, WorkReply } from "../calls.ts";
 import type { ProgressReport } from "../control-calls.ts";
 import type { Execution } from "../execution.ts";
+import { nextToCancel } from "../journal/deferred.ts";
 import { Journal } from "../journal/journal.ts";
 import { resume } from "../journal/suspension.ts";
 import { stepValuesOf } from "../legacy/checkpoints.ts";
+import { cancel } from "../lifecycle.ts";
 import {
   JOB_WRITE_COST,
   MAX_CONCURRENCY,
@@ -172,6 +174,14 @@ function take(
   for (let bytes = 0; taken.length < count;) {
     const job = nextJob(tables, queue, { session, host, level });
     if (job === undefined) break;
+    const cancelled = nextToCancel(tables, job);
+    if (cancelled !== undefined) {
+      // The worker is then not idle, and so calls again.
+      if (execution.budget <= 0) break;
+      execution.budget -= 2 * JOB_WRITE_COST;
+      cancel(execution, cancelled);
+      continue;
+    }
     bytes += sizeOf(job) + (wantsDetails(input) ? DETAIL_BYTES : 0);
     if (bytes > maxBytes && taken.length > 0) break;
     const token = (BigInt(execution.seqno) << TOKEN_SHIFT) + BigInt(taken.length);
