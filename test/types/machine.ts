@@ -186,3 +186,42 @@ compiles("a version may say that it drops the tick", () => {
   const one = defineMachine({ name: "a", version: 1, init, commands: {}, deadline: () => 1, tick() {} });
   defineMachine({ name: "a", version: 2, previous: one, init, migrate: (old) => old, commands: {}, tick: undefined });
 });
+
+compiles("a Buffer in an input, a result or a notice is typed as the Uint8Array that arrives", () => {
+  // The packed package is compiled without the types of Node.
+  type Buffer = Uint8Array<ArrayBuffer> & { readUInt8(offset: number): number };
+  type Bytes = Uint8Array<ArrayBuffer>;
+  type Json = string | Json[] | { [name: string]: Json };
+  type Tree = { file: Buffer; children: Tree[] };
+  const made = <Value>(): Value => undefined as Value;
+  const machine = defineMachine({
+    name: "files",
+    version: 1,
+    init,
+    notices: () => [{ file: made<Buffer>() }],
+    commands: {
+      put: command(v.object({ file: v.custom<Buffer>(() => true) }), (_, { file }) => yes<Same<typeof file, Bytes>>()),
+      convert: command(v.pipe(v.string(), v.transform(made<Buffer>)), (_, file) => yes<Same<typeof file, Buffer>>()),
+    },
+    queries: {
+      one: query(v.undefined(), made<Buffer | undefined>),
+      many: query(v.undefined(), made<{ list: Buffer[]; pair: [Date, Buffer]; map: Map<string, Set<Buffer>> }>),
+      tree: query(v.undefined(), made<Tree>),
+      json: query(v.undefined(), made<Json>),
+      unknown: query(v.undefined(), made<unknown>),
+    },
+  });
+  type Result<Name extends keyof typeof machine.queries> = OutputOf<(typeof machine.queries)[Name]>;
+  yes<Same<Result<"one">, Bytes | undefined>>();
+  yes<Same<Result<"many">, { list: Bytes[]; pair: [Date, Bytes]; map: Map<string, Set<Bytes>> }>>();
+  yes<Same<Result<"tree">["children"][0]["file"], Bytes>>();
+  yes<Same<Result<"json">, Json>>();
+  yes<Same<Result<"unknown">, unknown>>();
+  yes<Same<NoticeOf<typeof machine>, { file: Bytes }>>();
+});
+
+compiles("a helper that is generic in its schema gets its input as the schema types it", () => {
+  const setter = <Value>(schema: v.GenericSchema<Value>) =>
+    command(schema, (state: { value: Value }, value) => void (state.value = value));
+  setter(v.string());
+});

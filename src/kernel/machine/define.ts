@@ -8,6 +8,7 @@ import type {
   AnyCommand,
   AnyMachine,
   AnyQuery,
+  Carried,
   Command,
   CommandContext,
   CommandDeclaration,
@@ -19,6 +20,7 @@ import type {
   QueryContext,
   QueryDeclaration,
   Schema,
+  SchemaOfBuffers,
   Synchronous,
 } from "./definition.ts";
 import { isSynchronousSchema } from "./input.ts";
@@ -26,6 +28,12 @@ import { checkName } from "./names.ts";
 import { LINEAGE, spreadMistake, successorOf, withLineage } from "./spread.ts";
 import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
 
+/** Defines a command whose input has a `Buffer`. The handler gets a `Uint8Array` in its place. */
+export function command<State, Input, Parsed, Output>(
+  schema: SchemaOfBuffers<Input, Parsed>,
+  handler: (state: State, input: Carried<Parsed>, ctx: CommandContext & JobAdder) => Synchronous<Output>,
+  declaration?: CommandDeclaration<NoInfer<Carried<Parsed>>>,
+): Command<State, Input, Output, Carried<Parsed>>;
 /**
  * Defines a command from the schema of its input and its handler. The handler changes the state and returns the reply,
  * which must be encodable. To refuse, throw `MachineError`. Any other exception, or a returned promise, becomes
@@ -54,6 +62,11 @@ import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
 export function command<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
   handler: (state: State, input: Parsed, ctx: CommandContext & JobAdder) => Synchronous<Output>,
+  declaration?: CommandDeclaration<NoInfer<Parsed>>,
+): Command<State, Input, Output, Parsed>;
+export function command<State, Input, Parsed, Output>(
+  schema: Schema<Input, Parsed>,
+  handler: (state: State, input: Parsed, ctx: CommandContext & JobAdder) => Synchronous<Output>,
   declaration: CommandDeclaration<NoInfer<Parsed>> = {},
 ): Command<State, Input, Output, Parsed> {
   checkCall("command", schema, handler);
@@ -64,6 +77,12 @@ export function command<State, Input, Parsed, Output>(
   );
 }
 
+/** Defines a query whose input has a `Buffer`. The handler gets a `Uint8Array` in its place. */
+export function query<State, Input, Parsed, Output>(
+  schema: SchemaOfBuffers<Input, Parsed>,
+  handler: (state: State, input: Carried<Parsed>, ctx: QueryContext) => Synchronous<Output>,
+  declaration?: QueryDeclaration<NoInfer<Carried<Parsed>>>,
+): Query<State, Input, Output, Carried<Parsed>>;
 /**
  * Defines a query from the schema of its input and its handler. Whatever it changes in the state is discarded;
  * but see `snapshot` of the definition.
@@ -76,6 +95,11 @@ export function command<State, Input, Parsed, Output>(
  *
  * @throws {ViewstampError} `InvalidOptions` for something other than a synchronous Standard Schema and a function
  */
+export function query<State, Input, Parsed, Output>(
+  schema: Schema<Input, Parsed>,
+  handler: (state: State, input: Parsed, ctx: QueryContext) => Synchronous<Output>,
+  declaration?: QueryDeclaration<NoInfer<Parsed>>,
+): Query<State, Input, Output, Parsed>;
 export function query<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
   handler: (state: State, input: Parsed, ctx: QueryContext) => Synchronous<Output>,

@@ -1,14 +1,17 @@
 // `ctx.addJob` in users' machines.
 
+import { Buffer } from "node:buffer";
+import { isDeepStrictEqual } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, MachineError, ViewstampError } from "../../../mod.ts";
+import { command, defineMachine, MachineError, Table, ViewstampError } from "../../../mod.ts";
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { simulate } from "../../../src/entry/simulator.ts";
 import { openTest } from "../../../src/entry/testing.ts";
 import { encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
 import { ReplicatedState } from "../../../src/kernel/rsm/state/state.ts";
+import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { SteppedMachines } from "./support.ts";
 
 /** Runs `step` in each command, and in a tick every second. */
@@ -187,6 +190,64 @@ test("invalid queues are refused in the definition", () => {
       () => machineOf(() => {}, more),
       ({ code }) => code === "InvalidOptions",
     );
+});
+
+/** Plain data with both kinds of bytes, the same for each seed. */
+function dataOf(seed: number) {
+  const random = new Random(seed);
+  const part = (depth: number): unknown => {
+    const parts = () => Array.from({ length: random.integer(0, 3) }, () => part(depth + 1));
+    const leaves = [() => Buffer.from("hi"), () => Uint8Array.of(1), () => new Date(5), () => "text"];
+    const containers = [
+      parts,
+      () => new Set(parts()),
+      () => new Map(parts().map((item, index) => [index, item])),
+      () => Object.fromEntries(parts().map((item, index) => [index % 2 ? 9 - index : `f${index}`, item])),
+    ];
+    return random.pick(depth === 0 ? containers : depth < 3 ? [...leaves, ...containers] : leaves)();
+  };
+  return [part(0), part(1)];
+}
+
+test("a worker gets the data of addJob as it gets that of jobs.add, wherever the machine has it from", async () => {
+  const seeds = Array.from({ length: 30 }, (_, seed) => seed);
+  const make = (name: string, init, keep, read) =>
+    defineMachine({
+      name,
+      version: 1,
+      queues: ["q"],
+      init,
+      commands: {
+        keep: command(v.number(), (state, seed) => void keep(state, seed, dataOf(seed))),
+        send: command(v.number(), (state, seed, ctx) => ctx.addJob("q", read(state, seed), { id: `${seed} ${name}` })),
+      },
+    });
+  const [set, get] = [(state, seed, data) => state.all.set(seed, data), (state, seed) => state.all.get(seed)];
+  const machines = [
+    make("fresh", () => ({ all: new Map() }), set, (_, seed) => dataOf(seed)),
+    make("plain", () => ({ all: new Map() }), set, get),
+    make("rows", () => ({ all: new Table() }), set, get),
+  ];
+  await using app = await openTest({ machines });
+  const equal: string[] = [];
+  app.jobs.work("q", ({ id, data }) => void (isDeepStrictEqual(data, dataOf(Number.parseInt(id, 10))) && equal.push(id)));
+  for (const seed of seeds) {
+    await app.jobs.add("q", dataOf(seed), { id: `${seed} client` });
+    for (const { name } of machines) for (const call of ["keep", "send"]) await app.machines[name][call](seed);
+  }
+  await app.drain();
+  const all = seeds.flatMap((seed) => ["client", "fresh", "plain", "rows"].map((name) => `${seed} ${name}`));
+  assert.equal(equal.sort(), all.sort());
+});
+
+test("commands and ticks mark a Buffer from feature level 8", () => {
+  for (const level of [7, 8]) {
+    const machines = new SteppedMachines([machineOf((ctx) => ctx.addJob("q", Buffer.from("hi"))), viewstampJobs], level);
+    machines.run("m", "run", 0);
+    machines.tick();
+    const marks = machines.ask("viewstampJobs", "list", { queue: "q" }).jobs.map(({ buffers }) => buffers);
+    assert.equal(marks, Array(2).fill(level === 8 ? "1" : undefined));
+  }
 });
 
 test.run();

@@ -1,13 +1,15 @@
 /**
- * Users' values on their way to the cluster and back. The codec has one kind of byte array, so a mark beside each value
- * says which were `Buffer`s. It has a digit for each byte array in the order of encoding, and its last digit repeats.
+ * Users' values on their way to the cluster and back.
  * @module
  */
 
 import { decodeValue, encodeUpTo } from "../../../kernel/protocol/codec/values.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
-import { MAX_NOTE_LENGTH, MAX_VALUE_BYTES, MAX_VALUE_DEPTH } from "../machine/limits.ts";
+import { markOf } from "../machine/buffer-marks.ts";
+import { MAX_VALUE_BYTES, MAX_VALUE_DEPTH } from "../machine/limits.ts";
 import { explained } from "./argument-checks.ts";
+
+export { markOf, revive } from "../machine/buffer-marks.ts";
 
 /** A copy of a value, which the application can no longer change. */
 export interface Captured {
@@ -40,9 +42,6 @@ export class LargeValue {
 
 export const isLarge = (value: unknown): value is LargeValue => value instanceof LargeValue;
 
-/** Browsers have no `Buffer`. */
-const runtime = globalThis as { readonly Buffer?: { isBuffer(value: unknown): boolean; readonly prototype: object } };
-
 const MEASURED_EXCESS = 1024 * 1024;
 const NOTHING: Captured = { value: undefined, buffers: undefined, bytes: 1 };
 
@@ -70,29 +69,4 @@ export function capture(value: unknown, what: string, max: number, wholeBytes: n
   if (bytes > wholeBytes) return { value: new LargeValue(encoded), buffers: markOf(value), bytes };
   if (typeof value !== "object") return { value, buffers: undefined, bytes };
   return { value: decodeValue(encoded), buffers: markOf(value), bytes };
-}
-
-/** Turns the marked byte arrays of a decoded value into `Buffer`s, in place. */
-export function revive<Value>(value: Value, buffers: string | undefined): Value {
-  if (buffers === undefined || runtime.Buffer === undefined) return value;
-  for (const [index, bytes] of byteArraysIn(value, []).entries())
-    if ((buffers[index] ?? buffers.at(-1)) === "1") Object.setPrototypeOf(bytes, runtime.Buffer.prototype);
-  return value;
-}
-
-export function markOf(value: unknown): string | undefined {
-  const digits = byteArraysIn(value, []).map((bytes) => (runtime.Buffer?.isBuffer(bytes) ? 1 : 0));
-  if (!digits.includes(1)) return undefined;
-  while (digits.at(-1) === digits.at(-2)) digits.pop();
-  // Where the mark does not fit, `Buffer` is the safer guess, because it is a `Uint8Array` too.
-  return digits.length <= MAX_NOTE_LENGTH ? digits.join("") : `${digits.slice(0, MAX_NOTE_LENGTH - 1).join("")}1`;
-}
-
-function byteArraysIn(value: unknown, found: object[]): object[] {
-  if (typeof value !== "object" || value === null) return found;
-  if (ArrayBuffer.isView(value)) found.push(value);
-  else
-    for (const part of Symbol.iterator in value ? (value as Iterable<unknown>) : Object.values(value))
-      byteArraysIn(part, found);
-  return found;
 }

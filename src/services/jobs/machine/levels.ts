@@ -2,6 +2,7 @@
 export const JOB_LEVELS = {
   shortages: 4,
   datesInAddJob: 4,
+  buffersInAddJob: 8,
 } as const;
 
 /** The version of the jobs machine in the release of `ROLLBACK_FLOOR`. */

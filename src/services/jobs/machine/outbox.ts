@@ -9,6 +9,7 @@ import type { Outbox, Outboxes } from "../../../kernel/machine/services.ts";
 import { decodeValue, encodeValue } from "../../../kernel/protocol/codec/values.ts";
 import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { EntryContext, Notice } from "../../../kernel/protocol/machine.ts";
+import { markOf } from "./buffer-marks.ts";
 import { JOB_CARRIER, type JobOperations, type PendingJobs } from "./carrier.ts";
 import { JOB_LEVELS } from "./levels.ts";
 import { type AddedJobs, ANY_QUEUE } from "./quota/figures.ts";
@@ -76,7 +77,9 @@ class JobOutbox implements Outbox {
       throw new MachineError("BacklogFull", { maxBytes: MAX_BACKLOG_BYTES });
     const job: Record<string, unknown> = { ...options, queue, data };
     if (job["at"] instanceof Date && this.#machines.hasLevel(JOB_LEVELS.datesInAddJob)) job["at"] = job["at"].getTime();
-    const encoded = encodeValue(job);
+    let encoded = encodeValue(job);
+    const buffers = this.#machines.hasLevel(JOB_LEVELS.buffersInAddJob) ? markOf(data) : undefined;
+    if (buffers !== undefined) encoded = encodeValue({ ...job, buffers });
     const isTooMuch = this.#added.length >= MAX_JOBS_PER_STEP || this.#bytes + encoded.length > MAX_JOB_BYTES_PER_STEP;
     if (isTooMuch && this.#isBounded)
       throw new MachineError("TooManyJobs", { max: MAX_JOBS_PER_STEP, maxBytes: MAX_JOB_BYTES_PER_STEP });
