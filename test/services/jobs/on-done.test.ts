@@ -6,6 +6,7 @@ import { test } from "../../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 import { fail, rule } from "./journal-support.ts";
 import { gate, type Loose } from "./support.ts";
+import { jobsVersion } from "./versions.ts";
 
 const ENDINGS = {
   returns: (job) => job.id,
@@ -92,5 +93,34 @@ test("onDone finds its job done, precedes the end of a close, and may await that
   await Promise.all([worker.close(), finish.open()]);
   assert.is((await seen)[0].state, "done");
 });
+
+for (const [seed, version, isFull] of [
+  [1, 8, true],
+  [2, 8, true],
+  [3, 7, false],
+] as const)
+  test(`onDone tells cancels from ends in version ${version}, with a ${isFull ? "full" : "free"} quota`, async () => {
+    const random = new Random(seed);
+    await using world = await start({ machine: jobsVersion(version), maxStateBytes: 100_000 });
+    const [jobs, other] = [await world.connect(), await world.connect()];
+    const added = await jobs.addMany("q", Array(20).fill({ data: 0 }));
+    // Waits for results fill the quota, and then their own reserve.
+    const [follower, waiting] = [await world.cluster.client(), await other.addMany("later", Array(400).fill({ data: 0 }))];
+    let refusal: Loose;
+    for (const { id } of isFull ? waiting : [])
+      refusal ??= await follower.follow({ queue: "later", ids: [id] }).then(() => undefined, ({ code }) => code);
+    assert.is(refusal, isFull ? "QuotaExceeded" : undefined);
+    const [returned, cancelled, calls] = [gate(), new Set(), []];
+    let runs = 0;
+    const handler = ({ id }) => {
+      if (random.chance(0.5)) void jobs.cancel("q", id).then((was) => was && cancelled.add(id));
+      if (++runs === added.length) returned.open();
+    };
+    const worker = jobs.work("q", handler, { concurrency: 4, onDone: (_, { id }) => calls.push(id), onError() {} });
+    await returned;
+    await worker.close();
+    assert.ok(cancelled.size > 0 && calls.length > 0);
+    assert.equal(calls.sort(), added.map(({ id }) => id).filter((id) => !cancelled.has(id)).sort());
+  });
 
 test.run();

@@ -24,6 +24,8 @@ export class Registration {
   /** A call has failed, so the machine may have begun attempts that the worker has not received. */
   mayHaveMissedJobs = false;
   hasSentSalt = false;
+  /** The machine's, as of the last reply. */
+  version = 0;
 
   constructor(session: SessionId) {
     this.session = session;

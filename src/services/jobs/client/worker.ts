@@ -269,6 +269,7 @@ export class Worker implements AttemptOwner {
     if (client.session !== session || this.#registration !== registration) return;
     if (input.leave) this.#registration = undefined;
     if (reply.kept !== undefined) this.keptKeys.left(this.connection, session, input, reply.kept);
+    registration.version = reply.version ?? registration.version;
     registration.mayHaveMissedJobs = false;
     registration.isIdle = reply.isIdle;
     if (input.salt !== undefined) registration.hasSentSalt = true;
@@ -295,20 +296,23 @@ export class Worker implements AttemptOwner {
       .then((whole) => this.errors.reportFinal(whole));
   }
 
-  /** The reply of `work` does not say whether a cancel has overtaken an outcome, so a `follow` goes right behind it. */
-  async #confirmDone({ session, reports }: Registration, input: WorkInput, call: Promise<WorkReply>): Promise<void> {
+  /** Version 7 does not say whether a cancel has overtaken an outcome, so there a `follow` goes right behind the call. */
+  async #confirmDone(registration: Registration, input: WorkInput, call: Promise<WorkReply>): Promise<void> {
+    const { session, reports } = registration;
     const { queue, outcomes, maxBytes } = input;
     const returned = reports.slice(0, outcomes.length).filter(({ outcome }) => outcome.ok);
     const answers: FollowAnswer[] = [];
-    while (answers.length < returned.length) {
+    while (registration.version < 8 && answers.length < returned.length) {
       const ids = returned.slice(answers.length).map(({ outcome }) => outcome.id);
       const page = this.connection.unchecked.follow({ queue, ids, maxBytes }, { session, timeoutMs: Infinity });
       // At the quota, an outcome may be gone or the call refused. What the worker knows of a cancel must then do.
       answers.push(...(await page.catch(() => ids.map(() => "missing" as const))));
     }
-    const { stale } = await call;
+    const { stale, notDone = [], version = 0 } = await call;
     for (const [index, { job, outcome, result }] of returned.entries()) {
-      const isDone = answers[index] === "missing" ? !job.signal.aborted : Object(answers[index]).state === "done";
+      const answer = answers[index];
+      const wasFoundDone = (): boolean => (answer === "missing" ? !job.signal.aborted : Object(answer).state === "done");
+      const isDone = version >= 8 ? !notDone.includes(outcome.token) : wasFoundDone();
       if (isDone && !stale.includes(outcome.token)) this.done(result, job);
     }
   }

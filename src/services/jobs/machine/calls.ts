@@ -630,6 +630,8 @@ export interface WorkReply {
   readonly isIdle: boolean;
   /** The tokens of the outcomes that were refused, because their attempts had ended already. */
   readonly stale: readonly bigint[];
+  /** From version 8: the tokens of the other `ok` outcomes that have not made their jobs done, as after a cancel. */
+  readonly notDone?: readonly bigint[];
   /** The tokens of the worker's attempts whose jobs have been cancelled. */
   readonly cancelled: readonly bigint[];
   /** For a worker that leaves: those of `keeps` whose keys stay taken. */

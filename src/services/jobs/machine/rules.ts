@@ -125,6 +125,8 @@ const FIRST_VERSIONS = {
   wakesWhenFreed: 8,
   /** A job that a cancel has yet to reach is cancelled when it would start. */
   cancelsBeforeStart: 8,
+  /** The reply of `work` says which returned attempts have not made their jobs done. */
+  namesOvertakenOutcomes: 8,
 } as const;
 
 export type JobsRules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

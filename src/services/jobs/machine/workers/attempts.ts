@@ -98,9 +98,15 @@ export function completeAttempt(
   if (job.extras.maxLostTogether !== undefined) wakeForLostAttempts(execution, sessionOfWorker(holderOf(job).worker));
 }
 
-/** The worker has reported how the job's current attempt ended. */
-export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutcome, host: string | undefined): void {
-  const { ok, error = "", detail } = outcome;
+/** The worker has reported how the job's current attempt ended. Returns whether the job is done. */
+export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutcome, host: string | undefined): boolean {
+  if (outcome.ok && job.state !== "cancelled" && !isUndoing(job)) return succeed(execution, job, outcome);
+  endWithoutResult(execution, job, outcome, host);
+  return false;
+}
+
+function endWithoutResult(execution: Execution, job: Job, outcome: AttemptOutcome, host: string | undefined): void {
+  const { error = "", detail } = outcome;
   const { ledger } = execution.tables;
   const { maxWaiting, groupMaxWaiting } = execution.tables.queueOf(job).settings?.limits ?? {};
   // Failing a job cannot free the quota that the ids of finished jobs take.
@@ -115,7 +121,6 @@ export function endAttempt(execution: Execution, job: Job, outcome: AttemptOutco
     const extras = withExtras(job.extras, { maxLostTogether: undefined, apartMs: undefined });
     return endUndoRun(execution, { ...job, extras }, next?.type === "handBack" ? undefined : outcome);
   }
-  if (ok) return succeed(execution, job, outcome);
   if (next?.type === "handBack") return handBack(execution, job);
   const journal = new Journal(execution.tables, job);
   const forgets = outcome.forgets && failuresAmong(journal, outcome.forgets);
@@ -229,11 +234,12 @@ function requeued(job: Job): Job {
   return { ...job, state: "waiting", at: holderOf(job).dueAt, holder: undefined };
 }
 
+/** Returns whether the job is done. */
 function succeed(
   execution: Execution,
   job: Job,
   outcome: Pick<AttemptOutcome, "result" | "parts" | "buffers" | "error">,
-): void {
+): boolean {
   const { parts } = outcome;
   const isMissing =
     parts !== undefined && (outcome.result !== undefined || !isStaged(execution.tables, job.queue, parts));
@@ -241,8 +247,10 @@ function succeed(
   const result = encoded !== undefined && encoded.length <= MAX_RESULT_BYTES ? encoded : undefined;
   const problem = isMissing ? "its parts are missing" : "the result is too large or nested too deeply";
   const error = result === undefined ? problem : outcome.error;
-  if (error !== undefined && execution.rules.failsWithoutResult && (job.extras.journal ?? job.extras.steps))
-    return failWithSteps(execution, job, error);
+  if (error !== undefined && execution.rules.failsWithoutResult && (job.extras.journal ?? job.extras.steps)) {
+    failWithSteps(execution, job, error);
+    return false;
+  }
   // A done job never runs again, so it needs only the names of its steps.
   const steps = job.extras.steps?.map(({ name, at }) => ({ name, at }));
   const extras = withExtras(withClosedJournal(execution, job).extras, {
@@ -252,6 +260,7 @@ function succeed(
     messages: undefined,
   });
   finish(execution, { ...job, state: "done", holder: undefined, result, error, extras });
+  return true;
 }
 
 /** The handler's work has succeeded, so none of it is undone, and a retry replays it. */

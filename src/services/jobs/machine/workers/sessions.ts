@@ -69,11 +69,12 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   if (tables.openCancels.size > 0 && (tables.openCancels.get(queue) ?? date) < date) tables.openCancels.delete(queue);
   const retriedLost = tables.sessions.get(session)?.retriedLost.size ?? 0;
   const kept = input.keeps && keepKeys(execution, session, input);
-  const stale = record(execution, key, input);
+  const refused = record(execution, key, input);
   if (leave) {
     if (old !== undefined) removeWorker(execution, old, { error: "the worker closed before the attempt ended" });
     if (retriedLost > 0) wakeForLostAttempts(execution, session);
-    return { jobs: [], isIdle: false, stale, cancelled: [], due: [], date, ...(kept && { kept }) };
+    const version = execution.rules.namesOvertakenOutcomes && { version: execution.rules.version };
+    return { jobs: [], isIdle: false, ...refused, cancelled: [], due: [], date, ...(kept && { kept }), ...version };
   }
   enrol(execution, session);
   if (input.salt !== undefined) tables.salt ??= { text: input.salt, afterOrder: tables.lastOrder };
@@ -112,7 +113,7 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   if (retriedLost > 0) wakeForLostAttempts(execution, session);
   else wakeForJobs(execution, queue);
   const cancelled = inOrder(held.filter(isStopping)).map(tokenOf);
-  const reply = { jobs, isIdle, stale, cancelled, due: offerSchedules(execution, queue), date };
+  const reply = { jobs, isIdle, ...refused, cancelled, due: offerSchedules(execution, queue), date };
   if (!execution.rules.announcesVersion) return reply;
   const journals = inOrder(held.filter(({ extras }) => extras.journal !== undefined)).map(
     (job) => [tokenOf(job), job.extras.journal!.length] as const,
@@ -126,8 +127,12 @@ export function work(execution: Execution, session: SessionId, input: WorkInput)
   };
 }
 
-/** Records a worker's progress and outcomes, and returns the tokens of the outcomes that come too late. */
-function record(execution: Execution, key: string, { queue, progress = [], outcomes, host }: WorkInput): bigint[] {
+/** Records a worker's progress and outcomes. */
+function record(
+  execution: Execution,
+  key: string,
+  { queue, progress = [], outcomes, host }: WorkInput,
+): Pick<WorkReply, "stale" | "notDone"> {
   const { tables } = execution;
   const jobOf = ({ id, token }: ProgressReport): Job | undefined => {
     const job = tables.job(queue, id);
@@ -140,17 +145,18 @@ function record(execution: Execution, key: string, { queue, progress = [], outco
       tables.writeJob({ ...job, extras: withExtras(job.extras, { progress: value }) });
   }
   const stale: bigint[] = [];
+  const notDone: bigint[] = [];
   for (const outcome of outcomes) {
     const job = jobOf(outcome);
     if (outcome.next?.type === "resume")
       resume(execution, tables.job(queue, outcome.id), outcome.token, outcome.next.ms);
     else if (job === undefined) stale.push(outcome.token);
-    else endAttempt(execution, job, outcome, host);
+    else if (!endAttempt(execution, job, outcome, host) && outcome.ok) notDone.push(outcome.token);
     // A worker does not learn whether its result was used.
     if (outcome.parts !== undefined && isStaged(tables, queue, outcome.parts))
       tables.largeValues.unstage(outcome.parts.id);
   }
-  return stale;
+  return notDone.length > 0 && execution.rules.namesOvertakenOutcomes ? { stale, notDone } : { stale };
 }
 
 /** The first worker to call must leave a part of a burst to the others that were woken for it. */
