@@ -402,6 +402,7 @@ function jobSchema(): Json {
       group: TEXT,
       tags,
       heldBy,
+      heldByAncestor: { ...TEXT, description: "The running ancestor that has the concurrency slot which it needs." },
       host,
     },
   );

@@ -4,7 +4,7 @@
  */
 import { toJson } from "../../../kernel/client/http/json.ts";
 import type { JobInfo, QueueInfo, TimelineEntry } from "../machine/calls.ts";
-import { OBSTACLES } from "../machine/controls.ts";
+import { cycleAdviceFor, OBSTACLES } from "../machine/controls.ts";
 import { MAX_DATE } from "../machine/limits.ts";
 
 /** What a job's state and `attempt` do not tell. */
@@ -21,6 +21,10 @@ export function standingOf(job: JobInfo): Standing {
   const begun = Math.max(attempt, Number(hasBegun));
   const obstacle = typeof heldBy === "object" ? `waits for job ${heldBy.id} of its key` : heldBy && OBSTACLES[heldBy];
   if (job.isUndoing) return { attempt: begun, reason: `undoing its steps${obstacle ? `; ${obstacle}` : ""}` };
+  if (job.heldByAncestor !== undefined) {
+    const cycle = `its ancestor ${job.heldByAncestor} has the slot, for ever if one of its steps awaits this job`;
+    return { attempt: begun, reason: `${obstacle ?? "its workers are busy"}: ${cycle}; ${cycleAdviceFor(heldBy)}` };
+  }
   if (obstacle !== undefined) return { attempt: begun, reason: obstacle };
   if (state === "blocked") return { attempt: begun, reason: "waits for an earlier job of its key" };
   if (job.holdsKey) return { attempt: begun, reason: "holds its key until it is retried or removed" };

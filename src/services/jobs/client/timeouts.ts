@@ -21,4 +21,7 @@ export const TIMEOUTS = {
   turnWaitMs: 3_600_000,
   /** The most for the children of a job whose replay would take longer. */
   lingerMs: 250,
+  /** For a child that a step awaits, before the worker asks whether it can start. The time doubles up to the second. */
+  cycleCheckMs: 5000,
+  maxCycleCheckMs: 60_000,
 } as const;

@@ -216,6 +216,11 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   readonly error: string | undefined;
   /** Why a `blocked` or `waiting` job cannot start. A waiting job without it needs only its turn at a worker. */
   readonly heldBy?: HeldBy;
+  /**
+   * The id of a running ancestor that has a concurrency slot which this job needs, while all those slots belong to jobs
+   * with unfinished children. If their steps await those children, none of them can go on.
+   */
+  readonly heldByAncestor?: string;
   /** The host of the worker that runs it. */
   readonly host?: string;
   /** As given to `add`. */

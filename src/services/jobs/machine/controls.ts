@@ -37,6 +37,11 @@ export const OBSTACLES: Readonly<Record<Extract<HeldBy, string>, string>> = {
   memory: "held back for lack of room",
 };
 
+/** What to do about a step that awaits a child with a `heldByAncestor`. */
+export function cycleAdviceFor(heldBy: HeldBy | undefined): string {
+  return `await the child outside the step, or give it another queue${heldBy === "groupConcurrency" ? " or group: null" : ""}`;
+}
+
 /** The states that each action takes. Released schemas derive from these, so a change needs a new machine version. */
 export const BULK_STATES = {
   retryAll: ["failed", "cancelled"],

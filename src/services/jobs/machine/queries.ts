@@ -69,7 +69,7 @@ export function findJob(
 export function watchJob(tables: Tables, ref: JobRef, ctx: QueryContext): Watched {
   const found = findJob(tables, ref, ctx);
   if (found === undefined) return watchDeleted(tables, ref, wholeDateOf(ctx));
-  const { heldBy, dataParts, resultParts, ...job } = found;
+  const { heldBy, heldByAncestor, dataParts, resultParts, ...job } = found;
   return { job };
 }
 

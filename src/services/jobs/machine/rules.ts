@@ -127,6 +127,8 @@ const FIRST_VERSIONS = {
   cancelsBeforeStart: 8,
   /** The reply of `work` says which returned attempts have not made their jobs done. */
   namesOvertakenOutcomes: 8,
+  /** `get` and `list` name the ancestor that may be waiting for a job in the slot which that job needs. */
+  explainsCycles: 8,
 } as const;
 
 export type JobsRules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

@@ -16,6 +16,7 @@ import { incurable } from "../failures.ts";
 import { harmless } from "../stray-rejections.ts";
 import { TIMEOUTS } from "../timeouts.ts";
 import { isLarge } from "../values.ts";
+import { AwaitedChildren } from "./awaited-children.ts";
 import { DataChanges } from "./changes/data-changes.ts";
 import {
   type Call,
@@ -68,6 +69,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
   /** When the handler last made a call or had one settled. */
   #activeAt: number;
   #replayMs: number | undefined;
+  #awaitedChildren: AwaitedChildren | undefined;
   #hasBranched = false;
   #isTurnPlanned = false;
   /** Plans the next turn or, while the handler outlives its attempt, the rejection of its open waits. */
@@ -309,6 +311,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
     this.#stopTimer();
     this.#phase = { type };
     this.changes.check?.end();
+    this.#awaitedChildren?.close();
     this.#tries.cancelStarts();
     const trying = this.#tries.calls;
     for (const call of this.#delivery.pending.values()) {
@@ -438,6 +441,8 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
       if (this.#endings.isAwaited) this.#tries.reviewLimits();
       return;
     }
+    const step = call.kind === "child" && this.#isUnderWay ? scopesOf(this.#attempt).findLast(isTry) : undefined;
+    if (step !== undefined) (this.#awaitedChildren ??= new AwaitedChildren(this.#attempt, this.replay)).add(call, step);
     const locks = scopesOf(this.#attempt).filter((scope) => !isTry(scope) && !call.scopes.includes(scope));
     call.scopes.push(...locks);
     if (this.#phase.type === "suspended" && locks.length > 0) this.#admits(locks);

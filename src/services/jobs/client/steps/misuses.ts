@@ -3,8 +3,10 @@
  * @module
  */
 import { ViewstampError } from "../../../../kernel/protocol/errors.ts";
+import type { JobInfo } from "../../machine/calls.ts";
+import { cycleAdviceFor } from "../../machine/controls.ts";
 import { MAX_CALLS } from "../../machine/limits.ts";
-import { CONTINUE_ADVICE } from "../../machine/refusals.ts";
+import { CONTINUE_ADVICE, jobName } from "../../machine/refusals.ts";
 import type { JournalRecord } from "../../machine/workers/reports.ts";
 import { PermanentError, textOf } from "../failures.ts";
 
@@ -23,6 +25,14 @@ export function usedTwice(name: string): ViewstampError {
 
 export function insideStep(name: string): ViewstampError {
   return invalid(`${quoted(name)} cannot suspend the job while a step runs; call it after the step`, { name });
+}
+
+/** `blocked` is the child, or one of its descendants. */
+export function awaitsOwnSlot(step: string, name: string, blocked: JobInfo): ViewstampError {
+  const { queue, id, heldBy } = blocked;
+  const limit = heldBy === undefined ? "its workers' concurrency" : `the queue's ${heldBy}`;
+  const message = `step ${quoted(step)} awaits the child ${quoted(name)}, but ${jobName(blocked)} cannot start, because this job keeps its slot of ${limit} while the step runs; ${cycleAdviceFor(heldBy)}`;
+  return invalid(message, { name, queue, id });
 }
 
 export function nestedUndo(name: string): ViewstampError {

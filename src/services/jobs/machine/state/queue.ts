@@ -117,6 +117,11 @@ export class JobQueue {
     return this.jobs.waiting.size + this.jobs.delayed.size + this.jobs.blocked.size;
   }
 
+  /** Whether a worker has asked for more jobs than it has got. */
+  get hasFreeWorker(): boolean {
+    return this.workers.idle.size + this.workers.woken.size > 0;
+  }
+
   get failedBytes(): number {
     return this.#balance().failedBytes;
   }

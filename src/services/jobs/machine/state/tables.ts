@@ -70,6 +70,7 @@ import {
   withExtras,
   workerKey,
 } from "./rows.ts";
+import { RunningParents } from "./running-parents.ts";
 import { StepHolders } from "./step-holders.ts";
 
 /** A row that has something to do at a date. */
@@ -109,6 +110,7 @@ export class Tables {
     this.stepHolders.countStaged(row, change);
   });
   readonly stepHolders: StepHolders = new StepHolders();
+  readonly runningParents: RunningParents = new RunningParents();
   /** By `workerKey`. */
   readonly workers: VersionedMap<string, Worker> = new VersionedMap();
   /** By `order`. */
@@ -334,6 +336,8 @@ export class Tables {
     this.largeValues.countJob(job, 1);
     this.stepHolders.countJob(old, -1);
     this.stepHolders.countJob(job, 1);
+    this.runningParents.countJob(old, -1);
+    this.runningParents.countJob(job, 1);
     this.store.replaceObject(handle!, job);
     this.changes.note(changed);
     this.#held.get(old.holder.worker)!.set(job.id, job);
@@ -565,6 +569,7 @@ export class Tables {
     this.counts[job.state] += change;
     this.largeValues.countJob(job, change);
     this.stepHolders.countJob(job, change);
+    this.runningParents.countJob(job, change);
     const { resultParts } = job.extras;
     if (resultParts !== undefined && !keepsPayload(job)) this.heldResults.countDroppable(resultParts, change);
     const keptIds = queue.keptIds?.get(job.state as KeptState);
