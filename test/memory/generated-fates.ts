@@ -128,7 +128,7 @@ export function meetFate(replica: Replica, seed: number): void {
     pick(
       () => replica.endSession(session, random.chance(0.7)),
       () => run("configure", { queue, retention: retention() }),
-      () => replica.machine.snapshot.account.onTick(replica.state, { keepBytes: replica.state.droppableBytes / 2 }),
+      () => replica.drop(replica.state.droppableBytes / 2),
     ),
   ];
   try {

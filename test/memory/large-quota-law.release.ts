@@ -170,6 +170,54 @@ for (let seed = firstSeed; seed < firstSeed + runs; seed++)
     assert.equal([await ends, steps], [ids.map(() => "done"), ids.length * (count - 1)]);
   });
 
+for (let seed = firstSeed; seed < firstSeed + 2 * runs; seed++)
+  test(`an accepted backlog of families drains, and repeats no step (seed ${seed})`, async () => {
+    const random = new Random(seed);
+    await using world = await start(seed);
+    const { jobs } = await world.connect();
+    const isFull = seed % 4 !== 3;
+    const ids = await backlog(world, jobs, isFull ? random.integer(140_000, 300_000) : 10, isFull ? Infinity : 24);
+    // Each generation has a step, and the last also a result. There is free quota for the step of one more parent.
+    const queues = ["q", ...random.pick([["r"], ["r"], ["q"], ["r", "s"], ["r", "q"]])];
+    const room = (QUOTA - (await world.liveBytes())) * (isFull ? 1 : 0.5);
+    const value = new Uint8Array(Math.floor((room * 8) / 9 / (queues.length + 2)) - 10_000);
+    const stepMs = random.integer(0, 300);
+    let steps = 0;
+    const handler = async (job) => {
+      const generation = typeof job.data === "number" ? job.data : 0;
+      await job.step("large", () => world.sleep(stepMs).then(() => ++steps && value));
+      if (generation === queues.length - 1) return value;
+      await job.child("child", queues[generation + 1], generation + 1);
+    };
+    const ends = endsOf(world, jobs, ids);
+    for (const queue of new Set(queues)) jobs.work(queue, handler, { concurrency: random.pick([1, 4, 16]), onError() {} });
+    assert.equal([await ends, steps], [ids.map(() => "done"), ids.length * queues.length]);
+  });
+
+test("a family that cannot go on keeps no other job from its turn", async () => {
+  const stops = {
+    noWorker: () => {},
+    paused: (jobs) => [jobs.pause("r"), jobs.work("r", () => {})],
+    sleeps: (jobs) => jobs.work("r", (job) => job.sleep("days", 1e9)),
+    awaitsMessage: (jobs) => jobs.work("r", (job) => job.waitFor("approval")),
+    blocked: (jobs) => [jobs.add("r", 0, { key: "k", delayMs: 1e9 }), jobs.work("r", () => {})],
+  };
+  for (const [name, stop] of Object.entries(stops)) {
+    await using world = await start(1);
+    const { jobs } = await world.connect();
+    stop(jobs);
+    const [first, ...ids] = await backlog(world, jobs, 600_000);
+    const handler = async (job) => {
+      await job.step("large", () => new Uint8Array(400_000));
+      if (job.id === first) await job.child("child", "r", 0, { key: "k" });
+    };
+    jobs.work("q", handler, { concurrency: 3, onError() {} });
+    const began = world.clock.now();
+    assert.equal(await endsOf(world, jobs, ids), Array(ids.length).fill("done"), name);
+    assert.ok(world.clock.now() - began < 60_000, name);
+  }
+});
+
 /** Runs the body with shorter waits, which take fewer heartbeats to simulate. */
 const impatiently = (body: () => Promise<void>) => async () => {
   const usual = { ...TIMEOUTS };

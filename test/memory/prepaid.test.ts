@@ -152,7 +152,7 @@ test("a failed job gives up the end of its error, then all of it, and never its 
   replica.add("j", { data: "precious", attempts: 1 });
   failAll(replica, "e".repeat(1000));
   for (const error of ["e".repeat(100), ERROR_DROPPED]) {
-    account.onTick(replica.state, { keepBytes: replica.state.droppableBytes - 1 });
+    replica.drop(replica.state.droppableBytes - 1);
     const job = replica.ask("get", { queue, id: "j" });
     assert.equal([job.error, job.data, job.isDropped], [error, "precious", undefined]);
   }

@@ -171,7 +171,7 @@ test("a job that has given up its steps keeps its tags, and says that its result
   const [{ token }] = replica.work("1.1", 1, [], level).jobs;
   replica.run("journal", { queue: "q", id: "j", token, from: 0, records: [{ kind: "step", name: "s", value: 1 }] });
   replica.work("1.1", 0, [{ id: "j", token, ok: true }], level);
-  replica.machine.snapshot.account.onTick(replica.state, { keepBytes: 0 });
+  replica.drop(0);
   const [job] = replica.ask("list", { queue: "q", tags: ["a"] }).jobs;
   assert.equal([job.isDropped, job.tags], [true, ["a"]]);
   assert.throws(

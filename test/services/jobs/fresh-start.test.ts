@@ -92,7 +92,7 @@ test("the leaf of a generated chain replaces its predecessor, whatever has becom
       chain.undo(jobs, isMiddleOk);
       if (random.chance(0.5))
         chain.run("prune", { queue: random.pick(chain.middle), state: isMiddleOk ? "done" : "failed" });
-      if (random.chance(0.3)) chain.machine.snapshot.account.onTick(chain.state, { keepBytes: 0 });
+      if (random.chance(0.3)) chain.drop(0);
       if (random.chance(0.3)) chain.state = chain.restored().state;
       chain.advance(random.pick([0, 1000]));
       jobs = chain.retry();

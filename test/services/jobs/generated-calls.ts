@@ -75,7 +75,7 @@ export function act(replica: Replica, seed: number, { like = replica, drops = tr
       () => run(pick("pause", "resume", "resume", "resume"), queue),
       () =>
         drops &&
-        replica.machine.snapshot.account.onTick(replica.state, { keepBytes: replica.state.droppableBytes / 2 }),
+        replica.drop(replica.state.droppableBytes / 2),
     ),
     pick(
       () =>

@@ -142,7 +142,7 @@ test("in version 5 no limit on bytes deletes a failed job, and a huge one costs 
     ["order", 500, undefined],
     [undefined, 100, 130],
   ]);
-  replica.machine.snapshot.account.onTick(replica.state, { keepBytes: 0 });
+  replica.drop(0);
   assert.equal(shown(), [
     [undefined, 100, 2],
     [undefined, 100, 130],
@@ -157,7 +157,7 @@ test("done jobs give up their rows only once those take more memory than the pay
   const finish = () => {
     const attempt = begin(replica, { data: new Uint8Array(3000) }, []);
     replica.work(A, 0, [done(attempt, "result")]);
-    replica.machine.snapshot.account.onTick(replica.state, { keepBytes: 20_000 });
+    replica.drop(20_000);
     assert.is(replica.ask("get", { queue: "q", id: attempt.id }).result, "result");
   };
   times(40, finish);

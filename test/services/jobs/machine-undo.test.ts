@@ -100,7 +100,7 @@ test("in version 5 a dropped error still counts what is not undone, and has its 
     records: [{ kind: "undo", state: "done", name: "a" }],
   });
   replica.work("1.1", 0, [done(undoRun)], NEW);
-  replica.machine.snapshot.account.onTick(replica.state, { keepBytes: 0 });
+  replica.drop(0);
   assert.is(replica.ask("get", JOB).error, 'not undone: "g" (it has no undo), "f" (it has no undo), and 4 more; boom');
 });
 

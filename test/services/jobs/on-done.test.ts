@@ -105,7 +105,7 @@ for (const [seed, version, isFull] of [
     const [jobs, other] = [await world.connect(), await world.connect()];
     const added = await jobs.addMany("q", Array(20).fill({ data: 0 }));
     // Waits for results fill the quota, and then their own reserve.
-    const [follower, waiting] = [await world.cluster.client(), await other.addMany("later", Array(400).fill({ data: 0 }))];
+    const [follower, waiting] = [await world.cluster.connect(), await other.addMany("later", Array(400).fill({ data: 0 }))];
     let refusal: Loose;
     for (const { id } of isFull ? waiting : [])
       refusal ??= await follower.follow({ queue: "later", ids: [id] }).then(() => undefined, ({ code }) => code);

@@ -159,7 +159,7 @@ test("a finished job that has given way keeps its caller's id in a small record"
   replica.work("1.1", 0, replica.work("1.1", 1).jobs.map(done));
   const { account } = replica.machine.snapshot;
   const promised = account.count(replica.state).idBytes;
-  account.onTick(replica.state, { keepBytes: 0 });
+  replica.drop(0);
   assert.ok(account.count(replica.state).idBytes <= promised);
   assert.ok(promised < 200);
   assert.is(replica.stateOf(id), "done");

@@ -54,6 +54,11 @@ export class Replica {
     this.machine.sessionEnded(this.state, session, this.#context({ isLost }));
   }
 
+  /** The primary's tick that makes finished jobs give up their data. */
+  drop(keepBytes: number) {
+    this.machine.snapshot.account.onTick(this.state, { keepBytes }, this.#context());
+  }
+
   get deadline() {
     return this.machine.calendarDeadline(this.state);
   }

@@ -8,10 +8,14 @@ import type { Shortage, Work } from "../machine/quota/figures.ts";
 import { RUNNING, SHORTAGE, WORK_RESERVE } from "../machine/quota/shares.ts";
 import { freeForSteps, leastFreeForJobs, type Usage } from "./free-quota.ts";
 
-/** Free quota is short from the first threshold, at which one queue with the whole backlog would take no more jobs. */
-export function shortageOf(usage: Usage, { begunBytes, shortage: logged }: Work): Shortage | undefined {
+/**
+ * Free quota is short from the first threshold, at which one queue with the whole backlog would take no more jobs. It
+ * is also short once parents hold too much of it, because they and their children must then start before fresh jobs.
+ */
+export function shortageOf(usage: Usage, { begunBytes, familyBytes, shortage: logged }: Work): Shortage | undefined {
   const reserve = usage.quota * WORK_RESERVE.share;
-  if (leastFreeForJobs(usage, false) > (logged ? reserve * SHORTAGE.slack : 0)) return undefined;
+  const forFamilies = familyBytes ? freeForWrites(usage) - familyBytes * usage.outsideWeight : Infinity;
+  if (Math.min(leastFreeForJobs(usage, false), forFamilies) > (logged ? reserve * SHORTAGE.slack : 0)) return undefined;
   const asSteps = (free: number): number => Math.floor(free / usage.outsideWeight);
   const reserveBytes = asSteps(reserve);
   // Other data that overshoots, or a node with a smaller quota, must not take the reserve from jobs that have begun.

@@ -129,6 +129,8 @@ const FIRST_VERSIONS = {
   namesOvertakenOutcomes: 8,
   /** `get` and `list` name the ancestor that may be waiting for a job in the slot which that job needs. */
   explainsCycles: 8,
+  /** A job's turn for large steps passes to its descendants while it waits for them. */
+  leadsFamilies: 8,
 } as const;
 
 export type JobsRules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

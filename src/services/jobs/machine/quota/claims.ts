@@ -10,15 +10,15 @@ import type { SessionId } from "../../../../kernel/protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";
 import type { ConfigureInput } from "../control-calls.ts";
 import type { JournalInput } from "../journal/calls.ts";
-import { MAX_JOB_BYTES, MAX_VALUE_BYTES } from "../limits.ts";
+import { MAX_VALUE_BYTES } from "../limits.ts";
 import type { StageInput } from "../part-calls.ts";
-import { hasBegun, isChild, workerKey } from "../state/rows.ts";
+import { hasBegun, workerKey } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
 import { QUEUE_MEMORY, SETTINGS_MEMORY } from "./costs.ts";
-import type { AddedJobs, Claim, JobHints, SetAside, Turn } from "./figures.ts";
+import type { AddedJobs, Claim, JobHints, SetAside } from "./figures.ts";
 import { partsMemory } from "./lists.ts";
 import { SHORTAGE } from "./shares.ts";
-import { holdsBackFreshJobs } from "./thresholds.ts";
+import { turnOf } from "./turns.ts";
 
 /** Typical sizes. They only divide a reserve, and the account has the real ones. */
 const WORKER_BYTES = 1500;
@@ -111,22 +111,4 @@ function roomForValue(input: unknown): SetAside | undefined {
   const { queue, bytes, use } = Object(input) as StageInput;
   if (typeof queue !== "string" || !Number.isInteger(bytes) || bytes < 0 || bytes > MAX_VALUE_BYTES) return undefined;
   return { queue, bytes: partsMemory({ bytes }), value: use === "work" || use === "step" ? "work" : "data" };
-}
-
-function turnOf(tables: Tables, { queue, use, attempt }: StageInput): Turn | undefined {
-  const job = typeof attempt?.id === "string" ? tables.job(queue, attempt.id) : undefined;
-  if (job?.holder === undefined || job.holder.token !== attempt!.token) return undefined;
-  const { leader } = tables.stepHolders;
-  const holdsSteps = job.extras.journal?.partBytes !== undefined;
-  // The job has started before its queue was held back, and must not take what the begun jobs need when they wake.
-  const isEarly =
-    attempt!.wasFresh && !holdsSteps && !isChild(job) && holdsBackFreshJobs(tables, tables.queueOf(job), 0);
-  const ahead = leader ?? (isEarly ? tables.stepHolders.firstResting(queue) : undefined);
-  return {
-    ahead: ahead === job.holder.token ? undefined : ahead?.toString(),
-    isStep: use === "step",
-    maxJobBytes: partsMemory({ bytes: MAX_JOB_BYTES + MAX_VALUE_BYTES }),
-    // A saga without its steps could be neither undone nor retried.
-    mayGiveWay: holdsSteps && job.extras.undos === undefined,
-  };
 }

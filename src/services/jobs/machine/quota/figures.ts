@@ -75,6 +75,8 @@ export interface Work {
   readonly unfinishedJobs: number;
   /** What unfinished and failed jobs have stored since they began: their steps and children. */
   readonly begunBytes: number;
+  /** From version 8: the large steps of the jobs that wait for their children, or for a worker. */
+  readonly familyBytes?: number;
   /** The last one that was executed. */
   readonly shortage: Shortage | undefined;
   /** About what jobs add while they run, and the last limit on that. `undefined` if the machine takes no limit. */

@@ -12,10 +12,12 @@ import { wakeAllQueues, wakeForJobs, wakeForLostAttempts } from "../workers/waki
 import type { Shortage, Work } from "./figures.ts";
 import { isOutOfQuota } from "./thresholds.ts";
 
-export function workOf({ counts, begunBytes, shortage, rules, ledger, maxRunningBytes }: Tables): Work {
+export function workOf(tables: Tables): Work {
+  const { counts, begunBytes, shortage, rules, ledger, maxRunningBytes, stepHolders } = tables;
   const unfinishedJobs = counts.waiting + counts.delayed + counts.blocked + counts.running;
   const running = rules.prepaysJobs ? { bytes: ledger.runningBytes, maxBytes: maxRunningBytes } : undefined;
-  return { unfinishedJobs, begunBytes, shortage, running };
+  const work = { unfinishedJobs, begunBytes, shortage, running };
+  return rules.leadsFamilies && stepHolders.familyBytes > 0 ? { ...work, familyBytes: stepHolders.familyBytes } : work;
 }
 
 export function limitRunning(execution: Execution, maxBytes: number): void {

@@ -141,6 +141,10 @@ export class JobQueue {
     return Math.min(ids.size, ids.size + jobs - (this.retainedCountOf(state) ?? Infinity));
   }
 
+  isHeld(id: string): boolean {
+    return this.#held?.has(id) === true;
+  }
+
   handleOf(id: string): Handle | undefined {
     return this.#held?.get(id) ?? this.ids.find(id);
   }

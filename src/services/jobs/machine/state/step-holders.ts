@@ -3,44 +3,73 @@
  * (docs/internals/jobs.md#large-steps-take-turns). Only the primary's admission reads this index.
  * @module
  */
+import type { JobRef } from "../calls.ts";
 import type { LargeValue } from "./large-values.ts";
 import { isFinished, type Job } from "./rows.ts";
 
+/** The sizes of the large values that a job's steps hold. */
+export function heldBytesOf({ extras: { journal } }: Job): number {
+  return journal?.partBytes ?? 0;
+}
+
 export class StepHolders {
-  /** By the token of an attempt: one for its journal, and one for each value that it has staged for a step. */
-  readonly #running: Map<bigint, number> = new Map();
+  /** What those hold that have unfinished children, or wait for a worker. */
+  familyBytes = 0;
+  /** The tokens of the attempts of those that run. */
+  readonly #running: Set<bigint> = new Set();
+  /** By the token of an attempt: how many values it has staged for steps. */
+  readonly #staging: Map<bigint, number> = new Map();
   /** The ids of the journals of those that do not run, by queue. */
   readonly #resting: Map<string, Set<number>> = new Map();
+  /** Those that run or count in `familyBytes`, by the ids of their journals. */
+  readonly #awake: Map<number, JobRef> = new Map();
 
   /** The token of the attempt that began first. */
   get leader(): bigint | undefined {
-    let first: bigint | undefined;
-    for (const token of this.#running.keys()) if (first === undefined || token < first) first = token;
-    return first;
+    return leastOf([...this.#running, ...this.#staging.keys()]);
+  }
+
+  /** The same among those that are staging a value. */
+  get firstStaging(): bigint | undefined {
+    return leastOf(this.#staging.keys());
+  }
+
+  /** All but those that only sleep or wait for a message, oldest journal first. */
+  get awake(): [journal: number, job: JobRef][] {
+    return [...this.#awake].sort(([a], [b]) => a - b);
   }
 
   /** The id of the oldest journal. */
   firstResting(queue: string): number | undefined {
-    let first: number | undefined;
-    for (const id of this.#resting.get(queue) ?? []) if (first === undefined || id < first) first = id;
-    return first;
+    return leastOf(this.#resting.get(queue) ?? []);
   }
 
-  countJob({ queue, state, holder, extras: { journal } }: Job, change: 1 | -1): void {
-    if (journal?.partBytes === undefined || isFinished(state)) return;
-    if (holder !== undefined) return this.#count(holder.token, change);
+  countJob(job: Job, change: 1 | -1): void {
+    const { queue, id, state, holder, extras } = job;
+    const bytes = heldBytesOf(job);
+    if (bytes === 0 || isFinished(state)) return;
+    const age = extras.journal!.id;
+    const isFamily = state === "waiting" || (extras.waits?.children ?? 0) > 0;
+    if (isFamily) this.familyBytes += change * bytes;
+    if (change === -1) this.#awake.delete(age);
+    else if (isFamily || holder !== undefined) this.#awake.set(age, { queue, id });
+    if (holder !== undefined) return void this.#running[change === 1 ? "add" : "delete"](holder.token);
     const ids = this.#resting.get(queue) ?? new Set();
-    if (change === 1) this.#resting.set(queue, ids.add(journal.id));
-    else if (ids.delete(journal.id) && ids.size === 0) this.#resting.delete(queue);
+    if (change === 1) this.#resting.set(queue, ids.add(age));
+    else if (ids.delete(age) && ids.size === 0) this.#resting.delete(queue);
   }
 
   countStaged({ staged }: LargeValue, change: 1 | -1): void {
-    if (staged!.token !== undefined) this.#count(staged!.token, change);
+    const { token } = staged!;
+    if (token === undefined) return;
+    const count = (this.#staging.get(token) ?? 0) + change;
+    if (count > 0) this.#staging.set(token, count);
+    else this.#staging.delete(token);
   }
+}
 
-  #count(token: bigint, change: 1 | -1): void {
-    const count = (this.#running.get(token) ?? 0) + change;
-    if (count > 0) this.#running.set(token, count);
-    else this.#running.delete(token);
-  }
+function leastOf<Item extends number | bigint>(items: Iterable<Item>): Item | undefined {
+  let least: Item | undefined;
+  for (const item of items) if (least === undefined || item < least) least = item;
+  return least;
 }
