@@ -130,7 +130,7 @@ const CLAIMS = {
     says`two more with an undo | ${jobs("MAX_RECORDS")} |`,
     says`and stream together | ${jobs("MAX_JOB_BYTES")} |`,
     says`that a machine adds | ${jobs("MAX_DATA_BYTES")} |`,
-    says`stream step began | ${jobs("MAX_STREAM_VALUE_BYTES")}; ${jobs("MAX_UNSETTLED_BATCHES")}. Workers send half as often after each ${src("services/jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
+    says`stream step began | ${jobs("MAX_UNSETTLED_BATCHES")}. Workers send half as often after each ${src("services/jobs/client/steps/streaming")("BATCHES_PER_DOUBLING")}.`,
     says`the reply to a job.call | ${jobs("MAX_CALL_REPLY_BYTES")}, or half`,
     says`a straggler does so for at most ${src("services/jobs/client/timeouts")("stragglerMs")}.`,
     says`a straggler does so for at most ${jobs("KEPT_KEY_MS")}.`,

@@ -190,7 +190,8 @@ for (let seed = firstSeed; seed < firstSeed + 2 * runs; seed++)
       await job.child("child", queues[generation + 1], generation + 1);
     };
     const ends = endsOf(world, jobs, ids);
-    for (const queue of new Set(queues)) jobs.work(queue, handler, { concurrency: random.pick([1, 4, 16]), onError() {} });
+    for (const queue of new Set(queues))
+      jobs.work(queue, handler, { concurrency: random.pick([1, 4, 16]), onError() {} });
     assert.equal([await ends, steps], [ids.map(() => "done"), ids.length * queues.length]);
   });
 

@@ -17,8 +17,8 @@ const [A, queue] = ["1.1", "q"];
 const WORKER = { host: "h", level: 4 };
 const { account } = new Replica().machine.snapshot;
 
-function dropAll({ state }: Replica): void {
-  while (state.droppableBytes > 0) account.onTick(state, { keepBytes: 0 });
+function dropAll(replica: Replica): void {
+  while (replica.state.droppableBytes > 0) replica.drop(0);
 }
 
 function keptBytes({ state }: Replica): number {

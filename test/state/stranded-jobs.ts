@@ -1,7 +1,11 @@
 // Replicas can agree on a state in which a job waits for something that will never happen. These checks find such
 // states.
+import { decodeValue } from "../../src/kernel/protocol/codec/values.ts";
 import type { Loose } from "../services/jobs/support.ts";
 import { type Entry, JOBS, type Replica, shown } from "./replica.ts";
+
+/** Where a stored batch has its large value. */
+const STREAM_PARTS = 8;
 
 /** While an idle worker could take a job, a worker of its queue is woken or a tick is due. */
 export function checkWaking(replica: Replica, entry: Entry): void {
@@ -57,7 +61,9 @@ function checkLargeValues(state, { Journal }): void {
   const used = [...state.recentOutcomes.rows, ...state.heldResults.rows].map(([, row]: Loose) => row.parts);
   for (const [, queue] of state.queues)
     for (const job of queue.ids) {
-      const { dataParts, resultParts, messages = [] } = job.extras;
+      const { dataParts, resultParts, messages = [], stream } = job.extras;
+      for (let index = 0; index < (stream?.length ?? 0); index++)
+        used.push(decodeValue(state.journals.view(stream, index))[STREAM_PARTS]);
       used.push(dataParts, resultParts, ...[...messages, ...new Journal(state, job).heads()].map(({ parts }) => parts));
     }
   const { heldResults, recentOutcomes, ledger } = state;

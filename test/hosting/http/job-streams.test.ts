@@ -1,4 +1,5 @@
 // A job's stream over HTTP, and through the edge client.
+import { isDeepStrictEqual } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { edgeClient } from "../../../src/entry/edge.ts";
@@ -43,6 +44,26 @@ test("a stream resumes by Last-Event-ID, ends with its job, and tells a browser 
     /^:\n\nid: .*\ndata: {"keep":1,.*"1".*"2".*\n\nid: .*\ndata: .*"end":"done"}\n\n$/,
   );
   assert.is((await api.send(`GET ${READ}`, { headers: { "Last-Event-ID": last.id } })).status, 204);
+});
+
+test("large values reach the readers over HTTP whole, in the first page and in later ones", async () => {
+  await using world = await started();
+  const values = [300_000, 1, 200_000].map((size, index) => new Uint8Array(size).fill(index));
+  await using jobs = await connectJobs({ cluster: world.cluster.urls });
+  jobs.work("large", async (job) => void (await job.stream("s", () => values)));
+  const { id } = await jobs.add("large", 0);
+  await jobs.result("large", id);
+  const edge = edgeClient({ cluster: world.cluster.urls });
+  const read = (await Array.fromAsync(edge.jobs.read("large", id))).flatMap((event) => event.values);
+  assert.ok(isDeepStrictEqual(read, values));
+  assert.ok(isDeepStrictEqual(await edge.jobs.stepResult("large", id, "s"), values));
+  const overApi = await (
+    await fetch(`${world.api.url}/v1/watch/stream?queue=large&id=${encodeURIComponent(id)}`)
+  ).text();
+  assert.ok(
+    overApi.length > 600_000 && overApi === (await (await jobs.events("large", id, new Request("http://a"))).text()),
+  );
+  for (const one of world.gates) one.open(0n);
 });
 
 test("a bad request for a stream is refused", async () => {

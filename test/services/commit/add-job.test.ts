@@ -224,13 +224,21 @@ test("a worker gets the data of addJob as it gets that of jobs.add, wherever the
     });
   const [set, get] = [(state, seed, data) => state.all.set(seed, data), (state, seed) => state.all.get(seed)];
   const machines = [
-    make("fresh", () => ({ all: new Map() }), set, (_, seed) => dataOf(seed)),
+    make(
+      "fresh",
+      () => ({ all: new Map() }),
+      set,
+      (_, seed) => dataOf(seed),
+    ),
     make("plain", () => ({ all: new Map() }), set, get),
     make("rows", () => ({ all: new Table() }), set, get),
   ];
   await using app = await openTest({ machines });
   const equal: string[] = [];
-  app.jobs.work("q", ({ id, data }) => void (isDeepStrictEqual(data, dataOf(Number.parseInt(id, 10))) && equal.push(id)));
+  app.jobs.work(
+    "q",
+    ({ id, data }) => void (isDeepStrictEqual(data, dataOf(Number.parseInt(id, 10))) && equal.push(id)),
+  );
   for (const seed of seeds) {
     await app.jobs.add("q", dataOf(seed), { id: `${seed} client` });
     for (const { name } of machines) for (const call of ["keep", "send"]) await app.machines[name][call](seed);
@@ -242,7 +250,10 @@ test("a worker gets the data of addJob as it gets that of jobs.add, wherever the
 
 test("commands and ticks mark a Buffer from feature level 8", () => {
   for (const level of [7, 8]) {
-    const machines = new SteppedMachines([machineOf((ctx) => ctx.addJob("q", Buffer.from("hi"))), viewstampJobs], level);
+    const machines = new SteppedMachines(
+      [machineOf((ctx) => ctx.addJob("q", Buffer.from("hi"))), viewstampJobs],
+      level,
+    );
     machines.run("m", "run", 0);
     machines.tick();
     const marks = machines.ask("viewstampJobs", "list", { queue: "q" }).jobs.map(({ buffers }) => buffers);

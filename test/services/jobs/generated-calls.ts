@@ -73,9 +73,7 @@ export function act(replica: Replica, seed: number, { like = replica, drops = tr
     pick(
       () => run("configure", { queue, ...limits() }),
       () => run(pick("pause", "resume", "resume", "resume"), queue),
-      () =>
-        drops &&
-        replica.drop(replica.state.droppableBytes / 2),
+      () => drops && replica.drop(replica.state.droppableBytes / 2),
     ),
     pick(
       () =>

@@ -105,10 +105,16 @@ for (const [seed, version, isFull] of [
     const [jobs, other] = [await world.connect(), await world.connect()];
     const added = await jobs.addMany("q", Array(20).fill({ data: 0 }));
     // Waits for results fill the quota, and then their own reserve.
-    const [follower, waiting] = [await world.cluster.connect(), await other.addMany("later", Array(400).fill({ data: 0 }))];
+    const [follower, waiting] = [
+      await world.cluster.connect(),
+      await other.addMany("later", Array(400).fill({ data: 0 })),
+    ];
     let refusal: Loose;
     for (const { id } of isFull ? waiting : [])
-      refusal ??= await follower.follow({ queue: "later", ids: [id] }).then(() => undefined, ({ code }) => code);
+      refusal ??= await follower.follow({ queue: "later", ids: [id] }).then(
+        () => undefined,
+        ({ code }) => code,
+      );
     assert.is(refusal, isFull ? "QuotaExceeded" : undefined);
     const [returned, cancelled, calls] = [gate(), new Set(), []];
     let runs = 0;
@@ -120,7 +126,13 @@ for (const [seed, version, isFull] of [
     await returned;
     await worker.close();
     assert.ok(cancelled.size > 0 && calls.length > 0);
-    assert.equal(calls.sort(), added.map(({ id }) => id).filter((id) => !cancelled.has(id)).sort());
+    assert.equal(
+      calls.sort(),
+      added
+        .map(({ id }) => id)
+        .filter((id) => !cancelled.has(id))
+        .sort(),
+    );
   });
 
 test.run();

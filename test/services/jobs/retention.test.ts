@@ -11,7 +11,6 @@ import { jobsVersion } from "./versions.ts";
 
 const [A, queue] = ["1.1", "q"];
 const WORKER = { host: "h", level: 4 };
-const { account } = new Replica().machine.snapshot;
 const names = (prefix: string, length: number) => Array.from({ length }, (_, n) => `${prefix}${n}`);
 const gauge = (replica: Replica, wanted: string) =>
   replica.machine.gauges(replica.state, { now: 0, date: replica.date }).find(({ name }) => name === wanted).value;
@@ -33,8 +32,8 @@ function runAll(replica: Replica, ids: string[], state = "done", options = {}): 
   return free;
 }
 
-function dropAll({ state }: Replica): void {
-  while (state.droppableBytes > 0) account.onTick(state, { keepBytes: 0 });
+function dropAll(replica: Replica): void {
+  while (replica.state.droppableBytes > 0) replica.drop(0);
 }
 
 function overflowed(state = "done"): Replica {

@@ -13,7 +13,8 @@ const WAITS = {
   inNestedStep: (job, child) => job.step("outer", () => job.step("turn", () => child.then(String))),
   outside: (_, child) => child,
   besideSlowStep: (job, child, slow) => Promise.all([job.step("turn", () => slow), child]),
-  inLostRace: (job, child, slow) => job.step("turn", () => Promise.race([child, job.step("fast", () => 0)]).then(() => slow)),
+  inLostRace: (job, child, slow) =>
+    job.step("turn", () => Promise.race([child, job.step("fast", () => 0)]).then(() => slow)),
 };
 const CHILDREN = {
   own: ["q", "leaf", {}],
@@ -57,7 +58,8 @@ for (const limit of ["groupConcurrency", "concurrency", "worker"])
             assert.equal(errors.map(({ id }) => id).sort(), isCycle ? ids : []);
             const { jobs } = await app.jobs.list("q", { state: "waiting" });
             assert.equal(jobs.map(({ heldByAncestor }) => heldByAncestor).sort(), isCycle ? ids : []);
-            for (const { message } of errors) assert.match(message, /"(turn|outer)" awaits the child "search".*outside the step/);
+            for (const { message } of errors)
+              assert.match(message, /"(turn|outer)" awaits the child "search".*outside the step/);
             for (const job of jobs) assert.match(standingOf(job).reason, /its ancestor.*outside the step/);
             for (const id of ids) await app.jobs.cancel("q", id);
           },

@@ -169,8 +169,8 @@ async function handlers(seed: number) {
     const own: string[] = [];
     yielded.set(name, own);
     for (let left = below(8); left > 0; left--) {
-      // Large values fill a batch before its interval has passed.
-      own.push(`${written++}`.padEnd(below(2) * 50_000));
+      // Large values fill a batch before its interval has passed, and the largest travel in parts.
+      own.push(`${written++}`.padEnd([0, 0, 0, 0, 50_000, 50_000, 65_536, 140_000][below(8)]!));
       yield own.at(-1);
       await pause();
       if (below(8) > 0 || faults-- <= 0) continue;

@@ -5,10 +5,14 @@ import { runInNewContext } from "node:vm";
 import * as assert from "uvu/assert";
 import { PermanentError } from "../../../src/entry/jobs.ts";
 import { encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
+import { ViewstampError } from "../../../src/kernel/protocol/errors.ts";
+import { eventsOf, wholePage } from "../../../src/services/jobs/client/stream-events.ts";
+import { LargeValue } from "../../../src/services/jobs/client/values.ts";
 import { sleep, test } from "../../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 import { DAY, fail, hang, rule } from "./journal-support.ts";
-import { gate, type Loose, Replica } from "./support.ts";
+import { gate, type Loose, Replica, stage } from "./support.ts";
+import { jobsVersion } from "./versions.ts";
 
 const codeOf = (promise: Promise<unknown>) => promise.then(undefined, ({ code }) => code);
 const tokens = (count: number, length = 0) => Array.from({ length: count }, (_, n) => `t${n} `.padEnd(length, "x"));
@@ -206,7 +210,7 @@ rule("a rehearsal of job.version has the values too", async ({ run }) => {
 });
 
 for (const [what, source, text] of [
-  ["a value above 64 KiB", () => ["a", "x".repeat(70_000)], /limit is 65536/],
+  ["a value above 10 MiB", () => ["a", new Uint8Array(10_500_000)], /limit is 10486784/],
   ["an instance of a class", () => ["a", new (class Token {})()], /instance of Token/],
   [
     "a source without end",
@@ -226,6 +230,54 @@ for (const [what, source, text] of [
     },
     { handlerWaitMs: 60_000 },
   );
+
+rule(
+  "values of any size reach the handler, its replay and every reader",
+  async ({ app, run }) => {
+    const sizes = [65_536, 3, 131_060, 131_072, 300_000, 0, 10 * 1024 * 1024];
+    const all = sizes.map((size, index) => Buffer.alloc(size, index));
+    const areAll = (values) => values.length === all.length && all.every((one, index) => values[index].equals(one));
+    const job = await run(async (job) => {
+      const values = await job.stream("s", () => all);
+      const wereAll = await job.step("compare", () => areAll(values));
+      await job.sleep("nap", 1000);
+      return wereAll && areAll(values);
+    });
+    assert.is(job.result, true, job.error);
+    assert.ok(areAll(await follow(app.jobs).ended));
+    assert.ok(areAll(await app.jobs.stepResult("q", "j", "s")));
+  },
+  { handlerWaitMs: 60_000 },
+);
+
+test("a large value that is taken back while it is fetched gives way to the next try's", async () => {
+  const [large, pages] = [new LargeValue(encodeValue("second")), [{ id: 1 }, { id: 2 }]];
+  const from = { count: 0, tag: "0" };
+  const page = await wholePage(
+    async () => ({ from, settled: from, batches: [{ step: "s", size: 1, count: 1, tag: "a", parts: pages.shift() }] }),
+    async ({ id }) => (id === 1 ? fail(new ViewstampError("JobDataDropped", "gone")) : large),
+  );
+  assert.equal(eventsOf(page)[0].values, ["second"]);
+});
+
+test("a job with a large streamed value waits for a worker that can replay it", async () => {
+  const replica = new Replica();
+  replica.add("j");
+  const work = (level, outcomes = []) => replica.work("1.1", 1, outcomes, { host: "h", level }).jobs;
+  const [{ id, token }] = work(6);
+  replica.run("stream", { queue: "q", id, token, step: "s", sent: 0, size: 1, parts: stage(replica, "q", 200_000) });
+  replica.run("journal", { queue: "q", id, token, from: 0, records: [{ kind: "step", name: "s", streamed: 1 }] });
+  assert.equal([work(5, [{ id, token, ok: false, next: { type: "handBack" } }]).length, work(6).length], [0, 1]);
+});
+
+test("until the switch, a value above 64 KiB fails its step as before", async () => {
+  await using world = await start({ machine: jobsVersion(7) });
+  const jobs = await world.connect();
+  jobs.work("q", async (job) => (await job.stream("s", () => ["x".repeat(job.data)])).length, { onError() {} });
+  const resultOf = async (length) => jobs.result("q", (await jobs.add("q", length)).id).catch(({ message }) => message);
+  assert.is(await resultOf(65_000), 1);
+  assert.match(await resultOf(65_536), /before version 8.*limit is 65536/);
+});
 
 rule("bad arguments are refused", async ({ app, run }) => {
   const job = await run((job) =>

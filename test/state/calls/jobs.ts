@@ -131,7 +131,7 @@ export function jobCalls(g: Generator) {
   /** A worker of level 1 names no host, and one of level 2 no level. */
   const identity = () => {
     const level =
-      (hasParts() ? 5 : Math.min(4, g.versions[JOBS])) -
+      (hasParts() ? Math.min(6, g.versions[JOBS] - 2) : Math.min(4, g.versions[JOBS])) -
       (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
     return {
       ...(level > 1 && { host: "h" }),
@@ -220,8 +220,11 @@ export function jobCalls(g: Generator) {
         seldom({ size: 0 }),
       );
       if (batch === undefined) continue;
-      run("stream", { ...attemptRef(one), step, sent, ...batch });
-      one.sent[step] = sent + batch.size;
+      const isLarge = g.versions[JOBS] >= 8 && !g.relay && chance(0.3);
+      const large = isLarge && { size: 1, values: undefined, parts: staged(one.queue) };
+      const input = { ...attemptRef(one), step, sent, ...batch, ...large };
+      run("stream", input);
+      one.sent[step] = sent + input.size;
     }
     const page = ask("read", { ...ref(one), after: maybe(position) });
     if (page !== undefined) position = positionAt(page.batches.at(-1) ?? page.from, page.settled);
@@ -283,7 +286,11 @@ export function jobCalls(g: Generator) {
   /** Workers call before the ticks that pass the cancel on. */
   const cancelFanOut = () => {
     const [one, to] = [attempt(), queue()];
-    const childOf = (index) => ({ kind: "child", name: `${g.seqno}.${index}`, job: { queue: to, priority: 9 + index } });
+    const childOf = (index) => ({
+      kind: "child",
+      name: `${g.seqno}.${index}`,
+      job: { queue: to, priority: 9 + index },
+    });
     append(some(6, childOf), one);
     run("cancel", ref(pick(one, one, ...parents)));
     work(queues.indexOf(to));

@@ -57,7 +57,7 @@ export async function jobsInputOf(caller: ApiCaller): Promise<[input: unknown, m
 }
 
 /** `Overloaded` would invite retries of a request that can never fit. */
-function reserveLarge(caller: ApiCaller, bytes: number): void {
+export function reserveLarge(caller: ApiCaller, bytes: number): void {
   if (bytes <= caller.reservableBytes) return caller.reserve(bytes);
   const text = "the value needs more than an eighth of this node's heap: raise its heap limit, or use connectJobs";
   throw new HttpError("TooLarge", text);

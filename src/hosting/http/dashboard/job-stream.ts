@@ -29,8 +29,9 @@ export async function readStreamTexts(caller: Caller, input: Calls["stream"][0])
   return {
     keep: from.count,
     texts: batches.map((batch) => {
-      const { step, size, count } = batch;
-      return { step, size, end: count, text: valuesOf(batch).map(textOf).join("") };
+      const { step, size, count, parts } = batch;
+      const text = parts === undefined ? valuesOf(batch).map(textOf).join("") : `[a value of ${parts.bytes} bytes]\n`;
+      return { step, size, end: count, text };
     }),
     position: positionAt(batches.at(-1) ?? from, settled),
     hasMore,

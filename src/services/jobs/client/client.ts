@@ -56,7 +56,6 @@ import {
 } from "../machine/limits.ts";
 import { JOB_OPTIONS, SCHEDULE_FIELDS } from "../machine/options.ts";
 import { JOBS_SIGNATURE } from "../machine/signature.ts";
-import type { StreamPage } from "../machine/stream-calls.ts";
 import { addMany } from "./add-many.ts";
 import { additionOf } from "./adding.ts";
 import { checkArgument, checkFields, explained } from "./argument-checks.ts";
@@ -70,13 +69,13 @@ import { newDownloads } from "./downloads.ts";
 import { eventsResponse } from "./event-source.ts";
 import { HandlerScheduler } from "./handler-scheduler.ts";
 import { runMethod } from "./managing.ts";
-import { askWhole } from "./parts.ts";
+import { askWhole, fetchLarge } from "./parts.ts";
 import { readStream } from "./reading.ts";
 import { Results } from "./results.ts";
 import type { JobSteps } from "./shutdown.ts";
 import { isTry } from "./steps/delivery.ts";
 import { checkErrorClasses } from "./steps/stored-errors.ts";
-import { eventsOf } from "./stream-events.ts";
+import { eventsOf, wholePage } from "./stream-events.ts";
 import type { AddOptions, PauseOptions, QueueName, ResultOf, ScheduleOptions, UntypedQueues } from "./types.ts";
 import { captureAny, isLarge, revive } from "./values.ts";
 import { watchJob } from "./watching.ts";
@@ -533,7 +532,9 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     const { after, ...live } = options;
     checkInput(JOBS_SIGNATURE, "query", "read", { queue, id, after });
     this.#calls.flush();
-    return readStream(this.#connection.core, { queue, id, after }, live, (events) => events, "rejects") as never;
+    return readStream(this.#connection.core, { queue, id, after }, live, (events) => events, {
+      atClose: "rejects",
+    }) as never;
   }
 
   /**
@@ -547,10 +548,12 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   async events(queue: QueueName<Queues>, id: string, request: Request): Promise<Response> {
     const isRequest = typeof request?.headers?.get === "function" && request.signal !== undefined;
     checkArgument(isRequest, "request", "a web Request", request, "events");
-    const poll = async (after: string | undefined): Promise<StreamEvent[]> =>
-      eventsOf(
-        (await this.#calls.ask({}, (left) => this.#client.read({ queue, id, after }, left), [queue])) as StreamPage,
-      );
+    const send = this.#senderOf({});
+    const poll = (after: string | undefined): Promise<StreamEvent[]> =>
+      wholePage(
+        () => send("read", { queue, id, after }),
+        (parts) => fetchLarge(send, queue, parts),
+      ).then(eventsOf);
     const follow = (after: string | undefined, signal: AbortSignal): AsyncIterable<StreamEvent> =>
       readStream(this.#connection.core, { queue, id, after }, { signal }, (events) => events);
     return eventsResponse(request, { poll, follow }, this.#connection.timers);

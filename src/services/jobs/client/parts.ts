@@ -135,7 +135,12 @@ async function pipelined(
 }
 
 /** @throws {ViewstampError} `JobDataDropped` if the value has been freed */
-export async function fetchLarge(send: Send, queue: string, { id, bytes }: Parts): Promise<LargeValue> {
+export async function fetchLarge(
+  send: Send,
+  queue: string,
+  { id, bytes }: Parts,
+  window: number = WINDOW,
+): Promise<LargeValue> {
   const encoded = new Uint8Array(bytes);
   let size = 0;
   const fetchPart = async (index: number): Promise<void> => {
@@ -146,7 +151,7 @@ export async function fetchLarge(send: Send, queue: string, { id, bytes }: Parts
     encoded.set(part, index * size);
   };
   await fetchPart(0);
-  await pipelined(1, Math.ceil(bytes / size), fetchPart, (own) => own >= WINDOW);
+  await pipelined(1, Math.ceil(bytes / size), fetchPart, (own) => own >= window);
   return new LargeValue(encoded);
 }
 
@@ -156,7 +161,15 @@ export async function fetchParts(send: Send, queue: string, parts: Parts): Promi
 }
 
 export function lacksLargeValue(reply: unknown): boolean {
-  return Object.values(PARTS_OF).some((field) => Object(reply)[field] !== undefined);
+  return (
+    largeBatchOf(reply) !== undefined || Object.values(PARTS_OF).some((field) => Object(reply)[field] !== undefined)
+  );
+}
+
+/** In a reply of `readStep`. */
+function largeBatchOf(reply: unknown): { values?: unknown[]; parts?: Parts } | undefined {
+  const batch = Object(reply).stream?.batches?.[0];
+  return batch?.parts === undefined ? undefined : batch;
 }
 
 /** Asks `get` or `readStep`, and fetches the reply's large values. If one is freed meanwhile, it asks again. */
@@ -174,6 +187,9 @@ export async function askWhole(
         if (reply[partsField] !== undefined) reply[field] = await fetch(reply[partsField] as Parts);
         delete reply[partsField];
       }
+      const batch = largeBatchOf(reply);
+      if (batch !== undefined) batch.values = [await fetch(batch.parts!)];
+      delete batch?.parts;
       return reply;
     } catch (error) {
       if (!hasCode(error, "JobDataDropped") || reads === MAX_READS) throw error;

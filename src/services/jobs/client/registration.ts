@@ -26,9 +26,19 @@ export class Registration {
   hasSentSalt = false;
   /** The machine's, as of the last reply. */
   version = 0;
+  sentLevel: number | undefined;
 
   constructor(session: SessionId) {
     this.session = session;
+  }
+
+  /** Version 7 of the machine refuses level 6. */
+  get level(): 5 | 6 {
+    return this.version >= 8 ? 6 : 5;
+  }
+
+  get hasNewLevel(): boolean {
+    return this.level !== (this.sentLevel ?? this.level);
   }
 
   /** The tokens of the attempts that the machine should still have. */

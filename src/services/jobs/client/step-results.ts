@@ -16,8 +16,9 @@ export async function stepResultOf(send: Send, step: StepRef): Promise<StepResul
 async function withAllValues(send: Send, step: StepRef, stream: Streamed): Promise<StepResult | undefined> {
   const batches = [...stream.batches];
   for (;;) {
-    const from = batches.reduce((sum, { values }) => sum + values.length, 0);
-    if (from >= stream.count) return { value: batches.flatMap(({ values }) => values), stream: { ...stream, batches } };
+    const from = batches.reduce((sum, { values }) => sum + values!.length, 0);
+    if (from >= stream.count)
+      return { value: batches.flatMap(({ values }) => values!), stream: { ...stream, batches } };
     const page = ((await send("readStep", { ...step, from })) as StepResult | undefined)?.stream;
     // The job has started afresh meanwhile.
     if (page?.at !== stream.at || page.count !== stream.count) return stepResultOf(send, step);

@@ -3,16 +3,40 @@
  * @module
  */
 import { decodeValue } from "../../../kernel/protocol/codec/values.ts";
+import { hasCode } from "../../../kernel/protocol/errors.ts";
 import type { StreamEvent } from "../machine/calls.ts";
+import type { Parts } from "../machine/part-calls.ts";
 import type { Batch } from "../machine/store/streams.ts";
 import { positionAt, type StreamPage } from "../machine/stream-calls.ts";
-import { revive } from "./values.ts";
+import { type LargeValue, revive } from "./values.ts";
 
-export function valuesOf({ values, buffers }: Pick<Batch, "values" | "buffers">): unknown[] {
-  return revive(decodeValue(values!) as unknown[], buffers);
+/** The values of a batch, as its writer or a reader has them. */
+export interface WholeValues extends Pick<Batch, "values" | "buffers"> {
+  readonly large?: LargeValue | undefined;
 }
 
-/** A page gives at least one. Neighbouring batches of a step make one event. */
+export function valuesOf({ values, large, buffers }: WholeValues): unknown[] {
+  return revive(large === undefined ? (decodeValue(values!) as unknown[]) : [large.decode()], buffers);
+}
+
+/** Gives the page of `ask` with its large values. If one is taken back or dropped meanwhile, it asks again. */
+export async function wholePage(
+  ask: () => Promise<unknown>,
+  fetch: (parts: Parts) => Promise<LargeValue>,
+): Promise<StreamPage | undefined> {
+  for (;;) {
+    const page = (await ask()) as StreamPage | undefined;
+    try {
+      for (const batch of page?.batches ?? [])
+        if (batch.parts) Object.assign(batch, { large: await fetch(batch.parts) });
+      return page;
+    } catch (error) {
+      if (!hasCode(error, "JobDataDropped")) throw error;
+    }
+  }
+}
+
+/** A `wholePage` gives at least one. Neighbouring batches of a step make one event. */
 export function eventsOf(page: StreamPage | undefined): StreamEvent[] {
   if (page === undefined) return [];
   const { from, batches, settled, end } = page;
@@ -30,7 +54,7 @@ export function eventsOf(page: StreamPage | undefined): StreamEvent[] {
   return events;
 }
 
-/** The values that each step has in the stream now. `ask` runs the query `read`. */
+/** The values that each step has in the stream now. `ask` gives a `wholePage`. */
 export async function valuesBySteps(
   ask: (after: string | undefined) => Promise<StreamPage | undefined>,
   steps: readonly string[],

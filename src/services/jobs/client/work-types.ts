@@ -195,7 +195,7 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
   ): Promise<Output>;
   /**
    * A step that publishes each value of `source` for `jobs.read`, and resolves to them all. A try that fails or is cut
-   * short takes its values back. A value may take 64 KiB.
+   * short takes its values back. A value may be as large as a step's result.
    * @throws {ViewstampError} what `step` throws
    */
   stream<Value>(

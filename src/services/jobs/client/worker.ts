@@ -19,8 +19,6 @@ import { SuspendedRuns } from "./suspended-runs.ts";
 import type { Captured } from "./values.ts";
 import type { DurableJob, Job, WorkOptions } from "./work-types.ts";
 
-/** Tells the machine which jobs this worker can run (docs/internals/jobs.md). */
-const WORKER_LEVEL = 5;
 /** A closing worker gives up after this many refusals in a row. Its attempts then end with the session. */
 const MAX_REFUSALS_WHILE_CLOSING = 7;
 /** Each handler that outlives its time limit holds memory. Beyond this many, they keep their concurrency slots. */
@@ -187,6 +185,10 @@ export class Worker implements AttemptOwner {
     return this.#phase !== "working";
   }
 
+  get hasVersion8(): boolean {
+    return (this.#registration?.version ?? 0) >= 8;
+  }
+
   get isHandingBack(): boolean {
     return this.#phase === "handingBack";
   }
@@ -199,7 +201,7 @@ export class Worker implements AttemptOwner {
   get #hasReasonToCall(): boolean {
     const registration = this.#registration;
     if (registration === undefined || this.#isWoken || registration.reports.length > 0) return true;
-    if (this.suspended.wakes.length > 0) return true;
+    if (this.suspended.wakes.length > 0 || registration.hasNewLevel) return true;
     return this.isClosing ? registration.attempts.size === 0 : !registration.isIdle && this.#freeSlots > 0;
   }
 
@@ -270,6 +272,7 @@ export class Worker implements AttemptOwner {
     if (input.leave) this.#registration = undefined;
     if (reply.kept !== undefined) this.keptKeys.left(this.connection, session, input, reply.kept);
     registration.version = reply.version ?? registration.version;
+    registration.sentLevel = input.level;
     registration.mayHaveMissedJobs = false;
     registration.isIdle = reply.isIdle;
     if (input.salt !== undefined) registration.hasSentSalt = true;
@@ -311,7 +314,8 @@ export class Worker implements AttemptOwner {
     const { stale, notDone = [], version = 0 } = await call;
     for (const [index, { job, outcome, result }] of returned.entries()) {
       const answer = answers[index];
-      const wasFoundDone = (): boolean => (answer === "missing" ? !job.signal.aborted : Object(answer).state === "done");
+      const wasFoundDone = (): boolean =>
+        answer === "missing" ? !job.signal.aborted : Object(answer).state === "done";
       const isDone = version >= 8 ? !notDone.includes(outcome.token) : wasFoundDone();
       if (isDone && !stale.includes(outcome.token)) this.done(result, job);
     }
@@ -335,7 +339,7 @@ export class Worker implements AttemptOwner {
       ...(this.isClosing && { leave: attempts.size === 0 && outcomes.length === reports.length + wakes.length }),
       ...(keeps && { keeps }),
       host,
-      level: WORKER_LEVEL,
+      level: registration.level,
       ...(!registration.hasSentSalt && { salt: this.connection.timers.randomId() }),
       ...(progress.size > 0 && { progress: registration.takeProgress(batchBytes / 2) }),
     };

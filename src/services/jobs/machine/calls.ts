@@ -574,8 +574,11 @@ export interface WorkInput {
   readonly keeps?: readonly bigint[] | undefined;
   /** The worker's host. A worker that gives one also supports time limits, steps and messages. */
   readonly host?: string | undefined;
-  /** A worker that gives this besides its `host` also supports journals, with 4 undos, and with 5 large values. */
-  readonly level?: 3 | 4 | 5 | undefined;
+  /**
+   * A worker that gives this besides its `host` also supports journals, with 4 undos, with 5 large values, and with 6
+   * those in streams.
+   */
+  readonly level?: 3 | 4 | 5 | 6 | undefined;
   /** Random hex digits. The first that a cluster gets become part of its idempotency keys. */
   readonly salt?: string | undefined;
   /** What running handlers have reported since the last call. */

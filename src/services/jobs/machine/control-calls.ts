@@ -82,7 +82,9 @@ export type ReadStepInput = StepRef & { readonly from?: number | undefined };
 
 /** Values that a stream step has written together. */
 export interface StepValues {
-  readonly values: readonly unknown[];
+  readonly values?: readonly unknown[];
+  /** In place of `values`, for one large value. Such a batch is alone in its page. */
+  readonly parts?: Parts;
   readonly buffers?: string | undefined;
 }
 

@@ -90,7 +90,8 @@ export const UNDO_ATTEMPTS_AT_QUOTA = 5;
 export const MAX_CLEANUP_CALLS = 32;
 /** A result of this size is stored even at the quota. */
 export const RESERVED_RESULT_BYTES = 256;
-export const MAX_STREAM_VALUE_BYTES: number = 64 * KIB;
+/** Values share a batch up to this size. Before version 8, it is also the limit on one value. */
+export const STREAM_BATCH_BYTES: number = 64 * KIB;
 /** Bounds the work of taking values back. A worker sends less and less often, and so stays below this. */
 export const MAX_UNSETTLED_BATCHES = 40_000;
 export const SHOWN_ERROR_LENGTH = 200;

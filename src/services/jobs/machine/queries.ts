@@ -253,7 +253,7 @@ function oldestDueAt(queue: JobQueue): number {
 function oldestWaiting({ jobs, pausedGroups, ready }: JobQueue): Job | undefined {
   const job = jobs.waiting.firstJob();
   if (!pausedGroups?.has(job?.extras.group ?? "")) return job;
-  return ready.next({ level: 5, lostAttempts: 1, onlyBegun: false });
+  return ready.next({ level: 6, lostAttempts: 1, onlyBegun: false });
 }
 
 function scheduleInfoOf({

@@ -131,6 +131,8 @@ const FIRST_VERSIONS = {
   explainsCycles: 8,
   /** A job's turn for large steps passes to its descendants while it waits for them. */
   leadsFamilies: 8,
+  /** A streamed value may be as large as a step's result. */
+  streamsLargeValues: 8,
 } as const;
 
 export type JobsRules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

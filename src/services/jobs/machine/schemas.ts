@@ -46,13 +46,14 @@ import {
   MAX_REPLY_BYTES,
   MAX_STEP_ATTEMPTS,
   MAX_STEP_NAME_LENGTH,
-  MAX_STREAM_VALUE_BYTES,
+  MAX_STEP_RESULT_BYTES,
   MAX_TAG_LENGTH,
   MAX_TAGS,
   MAX_TIME_LIMIT_MS,
   MAX_VALUE_BYTES,
   MIN_EVERY_MS,
   PART_BYTES,
+  STREAM_BATCH_BYTES,
 } from "./limits.ts";
 import type { JobsVersion } from "./rules.ts";
 import { isPlainAdd, isPlainAddMany, isPlainFollow, isPlainJournal, isPlainWork } from "./shortcuts.ts";
@@ -319,6 +320,8 @@ const workSchema7 = v.strictObject({
   keeps: v.optional(batch(v.bigint())),
 });
 
+const workSchema8 = v.strictObject({ ...workSchema7.entries, level: v.optional(v.picklist([3, 4, 5, 6])) });
+
 const record3 = v.variant("kind", [
   v.strictObject({
     kind: v.literal("step"),
@@ -385,24 +388,32 @@ const record7 = v.variant("kind", [
 ]);
 
 /** The array around the values has a head of a few bytes. */
-const MAX_BATCH_BYTES = MAX_STREAM_VALUE_BYTES + 8;
+const ARRAY_HEAD_BYTES = 8;
 
-const streamSchema7: v.GenericSchema<StreamInput> = v.pipe(
-  v.strictObject({
-    queue,
-    id,
-    token: v.bigint(),
-    step: stepName,
-    sent: counter,
-    size: whole(0, MAX_STREAM_VALUE_BYTES),
-    values: v.optional(bytesUpTo(MAX_BATCH_BYTES)),
-    buffers: note,
-  }),
-  v.check(
-    ({ size, values }) => size === (values === undefined ? 0 : unlessThrown(() => readArrayHead(new Reader(values)))),
-    "values must be an encoded array of that size",
-  ),
-);
+const streamFields7 = {
+  queue,
+  id,
+  token: v.bigint(),
+  step: stepName,
+  sent: counter,
+  size: whole(0, STREAM_BATCH_BYTES),
+  values: v.optional(bytesUpTo(STREAM_BATCH_BYTES + ARRAY_HEAD_BYTES)),
+  buffers: note,
+};
+const streamFields8 = {
+  ...streamFields7,
+  values: v.optional(bytesUpTo(MAX_STEP_RESULT_BYTES + ARRAY_HEAD_BYTES)),
+  parts,
+};
+
+function checkedBatch(fields: v.GenericSchema<StreamInput>): v.GenericSchema<StreamInput> {
+  const sizeOf = ({ values, parts }: StreamInput): number | undefined =>
+    values === undefined ? Number(parts !== undefined) : unlessThrown(() => readArrayHead(new Reader(values)));
+  return v.pipe(
+    fields,
+    v.check((batch) => batch.size === sizeOf(batch), "values must be an encoded array of that size"),
+  );
+}
 
 const recordsOf = (record: v.GenericSchema<RecordInput>): v.GenericSchema<readonly RecordInput[]> =>
   v.pipe(
@@ -525,6 +536,7 @@ const SCHEMAS: { readonly [Name in CallName]: Readonly<Partial<Record<JobsVersio
     4: withShortcut(workSchema4, isPlainWork),
     5: withShortcut(workSchema5, isPlainWork),
     7: withShortcut(workSchema7, (input) => isPlainWork(input, 5)),
+    8: withShortcut(workSchema8, (input) => isPlainWork(input, 6)),
   },
   journal: {
     3: journalSchema(v.strictObject(journalFields3)),
@@ -533,7 +545,7 @@ const SCHEMAS: { readonly [Name in CallName]: Readonly<Partial<Record<JobsVersio
     6: journalSchema(v.strictObject({ ...journalFields4, records: recordsOf(record6) })),
     7: journalSchema(v.strictObject({ ...journalFields4, records: recordsOf(record7) })),
   },
-  stream: { 7: streamSchema7 },
+  stream: { 7: checkedBatch(v.strictObject(streamFields7)), 8: checkedBatch(v.strictObject(streamFields8)) },
   step: { 2: v.strictObject({ queue, id, token: v.bigint(), ...stepValue }) },
   fire: { 1: v.strictObject({ name: nameSchema, queue, revision: counter, slots: batch(date) }) },
   follow: { 1: withShortcut(v.strictObject({ queue, ids: batch(id), maxBytes }), isPlainFollow) },

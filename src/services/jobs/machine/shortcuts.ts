@@ -46,7 +46,7 @@ export function isPlainWork(input: unknown, newestLevel: number = 4): boolean {
     isWhole(input.take, 0, MAX_CONCURRENCY) &&
     isReplyLimit(input.maxBytes) &&
     isText(input.host, MAX_HOST_LENGTH) &&
-    (input.level === 4 || input.level === newestLevel)
+    (input.level === 4 || input.level === newestLevel || (input.level === 5 && newestLevel > 5))
   );
 }
 

@@ -14,6 +14,7 @@ import { failIfOutOfQuota } from "./quota/shortage.ts";
 import { hasQuotaForOther, hasQuotaForUndoable } from "./quota/thresholds.ts";
 import { refusal } from "./refusals.ts";
 import { outcomeOfDeleted } from "./retention.ts";
+import { checkParts } from "./staging.ts";
 import { isDropped, isFinished, isStopping, isUndoing, type Job, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 import { type Batch, type Mark, Stream } from "./store/streams.ts";
@@ -33,7 +34,7 @@ export function streamNameOf({ queue, id }: JobRef): JobRef {
 export function writeStream(execution: Execution, input: StreamInput, session: SessionId): number {
   const { tables, seqno, date } = execution;
   const job = runningJob(tables, session, input);
-  const stream = new Stream(tables.journals, job.extras.stream);
+  const stream = new Stream(tables, job.extras.stream);
   if (input.size > 0) admit(execution, job, stream, input);
   if (input.sent === 0) stream.takeBack(input.step);
   if (input.size > 0) stream.append(input, [seqno, date]);
@@ -45,6 +46,7 @@ function admit(execution: Execution, job: Job, stream: Stream, batch: StreamInpu
   const { tables } = execution;
   const { queue, id, extras } = job;
   if (isUndoing(job) && !isStopping(job)) throw refusal({ code: "Fenced", queue, id });
+  if (batch.parts !== undefined) checkParts(tables, queue, batch.parts, batch.values);
   const journal = new Journal(tables, job);
   if (!journal.isFree(batch.step)) throw refusal({ code: "StepRecorded", name: batch.step });
   if (batch.sent > 0 && batch.sent !== stream.openCountOf(batch.step))
@@ -55,8 +57,8 @@ function admit(execution: Execution, job: Job, stream: Stream, batch: StreamInpu
     if (failIfOutOfQuota(execution, job)) throw refusal({ code: "JobOutOfRoom", queue, id });
     return;
   }
-  // A step has one small result, but any number of small batches.
-  const bytes = RESERVED_RESULT_BYTES + bytesOf(batch);
+  // A step has one small result, but any number of small batches. The quota has admitted a large value already.
+  const bytes = RESERVED_RESULT_BYTES + bytesOf(batch) - (batch.parts?.bytes ?? 0);
   if (!(extras.undos.started > 0 ? hasQuotaForUndoable : hasQuotaForOther)(tables, queue, bytes))
     throw refusal({ code: "StreamFull", isQuota: true });
 }
@@ -68,7 +70,7 @@ export function readStream(tables: Tables, input: ReadInput, ctx: QueryContext):
   if (job === undefined && outcomeOfDeleted({ tables, date: wholeDateOf(ctx) }, input) === undefined)
     throw refusal({ code: "JobNotFound", queue, id });
   if (job === undefined || isDropped(job)) throw refusal({ code: "StreamDropped", queue, id });
-  const stream = new Stream(tables.journals, job.extras.stream);
+  const stream = new Stream(tables, job.extras.stream);
   const [own, fallback] = after === undefined ? [0] : marksOf(after).map((mark) => stream.indexAfter(mark));
   const start = own ?? fallback ?? 0;
   const batches: (Batch & Mark)[] = [];
@@ -91,10 +93,12 @@ export function readStream(tables: Tables, input: ReadInput, ctx: QueryContext):
 export function streamedValuesOf(tables: Tables, job: Job, step: ReadStepInput, ctx: QueryContext): StepValues[] {
   const page: StepValues[] = [];
   let free = pageBytesIn(ctx);
-  for (const batch of new Stream(tables.journals, job.extras.stream).batchesOf(step.name, step.from ?? 0)) {
+  for (const batch of new Stream(tables, job.extras.stream).batchesOf(step.name, step.from ?? 0)) {
+    const { parts, buffers } = batch;
+    if (parts !== undefined) return page.length > 0 ? page : [{ parts, buffers }];
     free -= bytesOf(batch);
     if (free < 0 && page.length > 0) break;
-    page.push({ values: decodeValue(batch.values!) as unknown[], buffers: batch.buffers });
+    page.push({ values: decodeValue(batch.values!) as unknown[], buffers });
   }
   return page;
 }
@@ -103,6 +107,7 @@ function pageBytesIn({ maxReplyBytes = Infinity }: QueryContext): number {
   return Math.min(MAX_REPLY_BYTES, maxReplyBytes) - PAGE_BYTES;
 }
 
-function bytesOf({ step, values, buffers = "" }: Batch): number {
-  return BATCH_BYTES + 3 * step.length + buffers.length + (values?.length ?? 0);
+/** A large value counts too, which bounds what a reader fetches for one page. */
+function bytesOf({ step, values, parts, buffers = "" }: Batch): number {
+  return BATCH_BYTES + 3 * step.length + buffers.length + (values?.length ?? parts?.bytes ?? 0);
 }

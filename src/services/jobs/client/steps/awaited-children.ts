@@ -61,7 +61,8 @@ export class AwaitedChildren {
         this.close();
         return this.#attempt.warn(awaitsOwnSlot(this.#calls.get(call)!.name, call.name, job));
       }
-      for (const { state, child } of job?.timeline ?? []) if (state === "open" && child) unread.push({ ref: child, call });
+      for (const { state, child } of job?.timeline ?? [])
+        if (state === "open" && child) unread.push({ ref: child, call });
     }
     if (this.#state === "over") return;
     if (this.#calls.size === 0) this.#state = "idle";

@@ -4,10 +4,12 @@
  */
 import { isTransient } from "../../../../kernel/client/retry.ts";
 import { hasCode } from "../../../../kernel/protocol/errors.ts";
+import type { Parts } from "../../machine/part-calls.ts";
 import type { JournalRecord } from "../../machine/workers/reports.ts";
 import { type AttemptControl, fenced } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
-import { valuesBySteps } from "../stream-events.ts";
+import { valuesBySteps, wholePage } from "../stream-events.ts";
+import type { LargeValue } from "../values.ts";
 
 /**
  * Gives the records of stream steps their values, once `sending` has brought the whole journal. It is `undefined` if
@@ -38,8 +40,13 @@ async function fill(attempt: AttemptControl, records: readonly JournalRecord[]):
       }
     return undefined;
   };
+  const fetch = async (parts: Parts): Promise<LargeValue> => {
+    const value = await owner.connection.download(owner.queue, parts, () => attempt.isLive);
+    if (value === undefined) throw fenced(attempt);
+    return value;
+  };
   const found = await valuesBySteps(
-    ask,
+    (after) => wholePage(() => ask(after), fetch),
     records.map(({ name }) => name),
   );
   for (const record of records) {

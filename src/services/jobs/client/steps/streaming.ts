@@ -8,14 +8,16 @@ import { encodeValue } from "../../../../kernel/protocol/codec/values.ts";
 import type { Timer } from "../../../../kernel/protocol/environment.ts";
 import { ViewstampError } from "../../../../kernel/protocol/errors.ts";
 import { invalidOption } from "../../../../kernel/protocol/option-checks.ts";
-import { MAX_STREAM_VALUE_BYTES } from "../../machine/limits.ts";
+import { MAX_STEP_RESULT_BYTES, STREAM_BATCH_BYTES } from "../../machine/limits.ts";
 import type { StreamInput } from "../../machine/stream-calls.ts";
 import { type AttemptControl, fenced } from "../attempt-control.ts";
 import { backOff } from "../connection.ts";
+import { uploading } from "../parts.ts";
 import { harmless } from "../stray-rejections.ts";
-import { valuesOf } from "../stream-events.ts";
-import { type Captured, capture, markOf, revive } from "../values.ts";
+import { valuesOf, type WholeValues } from "../stream-events.ts";
+import { type Captured, capture, captureAny, isLarge, markOf, revive } from "../values.ts";
 import type { StreamSource } from "../work-types.ts";
+import { isUnstorable, newUpload, stagePatiently } from "./attempt-parts.ts";
 import { isTry, scopesOf, type TryScope } from "./delivery.ts";
 import { type Ending, unstorableTry } from "./step-records.ts";
 
@@ -25,7 +27,8 @@ const BATCHES_PER_DOUBLING = 4000;
 /** The source is not pulled while this much has not been stored. */
 const MAX_UNSENT_BYTES = 128 * 1024;
 
-type Values = Pick<StreamInput, "size" | "values" | "buffers">;
+type Values = WholeValues & Pick<StreamInput, "size">;
+type Batch = Values & Pick<StreamInput, "step" | "sent">;
 
 /** The streams of one attempt. */
 export class Streams {
@@ -72,26 +75,42 @@ export class Streams {
     }
   }
 
-  /** A refusal for lack of quota is repeated while `isWanted`, as that of a step's record is. */
-  send(batch: Values & Pick<StreamInput, "step" | "sent">, isWanted: () => boolean): Promise<void> {
-    const { owner, session, taken, job } = this.#attempt;
-    const { connection } = owner;
-    const input = { queue: owner.queue, id: taken.id, token: taken.token, ...batch };
-    const send = async (): Promise<void> => {
-      for (let retries = 0; isWanted(); retries++)
-        try {
-          connection.flushAdds();
-          this.#batches = await connection.unchecked.stream(input, { session, timeoutMs: Infinity });
-          return;
-        } catch (error) {
-          if (!isTransient(error, { QuotaExceeded: true })) throw error;
-          owner.refused(error);
-          await backOff(connection, retries, this.#attempt.isLive ? job.signal : connection.closed);
-        }
-    };
+  send(batch: Batch, isWanted: () => boolean): Promise<void> {
+    const { large, ...small } = batch;
+    const send = (): Promise<void> => (large ? this.#writeLarge(batch, isWanted) : this.#write(small, isWanted));
     const sent = this.#last.get(batch.step)?.then(send, send) ?? send();
     this.#last.set(batch.step, sent);
     return sent;
+  }
+
+  /** The value stays until its job ends, so it takes its turn like the result of a step. */
+  async #writeLarge(batch: Batch, isWanted: () => boolean): Promise<void> {
+    const attempt = this.#attempt;
+    const upload = newUpload(attempt);
+    upload.use = "step";
+    await uploading(upload, async () => {
+      const stage = async (): Promise<Batch> =>
+        isWanted() ? upload.stage(attempt.owner.queue, batch, "large") : batch;
+      const { large, ...staged } = await stagePatiently(attempt, upload, stage);
+      await this.#write(staged, isWanted);
+    });
+  }
+
+  /** A refusal for lack of quota is repeated while `isWanted`, as that of a step's record is. */
+  async #write(batch: Omit<Batch, "large">, isWanted: () => boolean): Promise<void> {
+    const { owner, session, taken, job } = this.#attempt;
+    const { connection } = owner;
+    const input = { queue: owner.queue, id: taken.id, token: taken.token, ...batch };
+    for (let retries = 0; isWanted(); retries++)
+      try {
+        connection.flushAdds();
+        this.#batches = await connection.unchecked.stream(input, { session, timeoutMs: Infinity });
+        return;
+      } catch (error) {
+        if (!isTransient(error, { QuotaExceeded: true })) throw error;
+        owner.refused(error);
+        await backOff(connection, retries, this.#attempt.isLive ? job.signal : connection.closed);
+      }
   }
 }
 
@@ -128,7 +147,7 @@ class StreamTry {
   add(value: unknown): void {
     this.#check();
     try {
-      const captured = capture(value, "a streamed value", this.#maxBytes);
+      const captured = this.#capture(value);
       this.#unsent.push(captured);
       this.#unsentBytes += captured.bytes;
     } catch (error) {
@@ -167,7 +186,13 @@ class StreamTry {
   }
 
   get #maxBytes(): number {
-    return Math.min(MAX_STREAM_VALUE_BYTES, this.#attempt.owner.connection.batchBytes);
+    return Math.min(STREAM_BATCH_BYTES, this.#attempt.owner.connection.batchBytes);
+  }
+
+  #capture(value: unknown): Captured {
+    const { hasVersion8, connection } = this.#attempt.owner;
+    if (!hasVersion8) return capture(value, "a streamed value before version 8 of the jobs machine", this.#maxBytes);
+    return captureAny(value, "a streamed value", Math.min(MAX_STEP_RESULT_BYTES, connection.batchBytes));
   }
 
   /** A job with an undo still records its running steps after a cancel, so only its source can end this one then. */
@@ -197,7 +222,7 @@ class StreamTry {
       await this.#streams.send({ step, sent, ...batch }, () => this.#attempt.holdsJob && !this.#takenBack);
     } catch (error) {
       this.#sent = sent;
-      this.#refused(error);
+      this.#refused(error, batch);
     }
     this.#unsentBytes -= bytes;
     this.#sending = undefined;
@@ -205,6 +230,11 @@ class StreamTry {
   }
 
   #takeBatch(): [batch: Values, bytes: number] {
+    const first = this.#unsent[0]!;
+    if (isLarge(first.value)) {
+      this.#unsent.shift();
+      return [{ size: 1, large: first.value, buffers: first.buffers }, first.bytes];
+    }
     const max = this.#maxBytes;
     let [size, bytes] = [0, 0];
     for (; size < this.#unsent.length && (size === 0 || bytes + this.#unsent[size]!.bytes <= max); size++)
@@ -213,10 +243,11 @@ class StreamTry {
     return [{ size, values: encodeValue(values), buffers: markOf(values) }, bytes];
   }
 
-  #refused(error: unknown): void {
+  #refused(error: unknown, { large }: Values): void {
     if ((this.#takenBack ?? this.#scope.timeout) !== undefined) return;
     this.#failure = { error };
-    if (error instanceof ViewstampError && Object(error.data).isQuota !== undefined) this.unstorable = error;
+    const isFull = error instanceof ViewstampError && Object(error.data).isQuota !== undefined;
+    if (isFull || (large !== undefined && isUnstorable(error))) this.unstorable = error;
     else this.#attempt.giveUp(harmless(error as Error));
   }
 }

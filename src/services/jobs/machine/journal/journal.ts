@@ -112,7 +112,8 @@ export class Journal {
     let total = bytes + (this.#ref?.bytes ?? 0);
     if (!this.#rules.holdsLargeValues) return total <= MAX_JOURNAL_BYTES;
     const { data, extras } = this.#job;
-    total += (this.#partBytes ?? 0) + (extras.dataParts?.bytes ?? lengthOf(data)) + (extras.stream?.bytes ?? 0);
+    total += (this.#partBytes ?? 0) + (extras.dataParts?.bytes ?? lengthOf(data));
+    total += (extras.stream?.bytes ?? 0) + (extras.stream?.partBytes ?? 0);
     if (extras.messages !== undefined)
       for (const { parts, value } of extras.messages) total += parts?.bytes ?? lengthOf(value);
     return total <= MAX_JOB_BYTES;

@@ -10,21 +10,16 @@ import type { RecordInput } from "./calls.ts";
 import type { Journal } from "./journal.ts";
 
 /** A replay takes such a step's result from the stream, so all of it must be there. */
-export function checkStreamed({ journals }: Tables, job: Job, records: readonly RecordInput[]): void {
+export function checkStreamed(tables: Tables, job: Job, records: readonly RecordInput[]): void {
   for (const { name, streamed } of records)
-    if (streamed !== undefined && streamed !== new Stream(journals, job.extras.stream).openCountOf(name))
+    if (streamed !== undefined && streamed !== new Stream(tables, job.extras.stream).openCountOf(name))
       throw refusal({ code: "StreamGap", name });
 }
 
 /** The journal has the records already. Only a step that it has recorded as done keeps its values. */
-export function withStreamEnded(
-  { journals }: Tables,
-  journal: Journal,
-  job: Job,
-  records: readonly RecordInput[],
-): Job {
+export function withStreamEnded(tables: Tables, journal: Journal, job: Job, records: readonly RecordInput[]): Job {
   if (job.extras.stream === undefined) return job;
-  const stream = new Stream(journals, job.extras.stream);
+  const stream = new Stream(tables, job.extras.stream);
   for (const { name, kind } of records) {
     if (kind === "undo" || stream.openCountOf(name) === 0) continue;
     const { state, streamed } = journal.latest(name)!;

@@ -32,7 +32,7 @@ export class LargeValues {
   readonly #countStaged: (row: LargeValue, change: 1 | -1) => void;
   /** The ids of each session's staged values, by their numbers. */
   readonly #bySession: Map<SessionId, Map<number, number>> = new Map();
-  readonly #byJournal: Map<number, number[]> = new Map();
+  readonly #byJournal: Map<number, Set<number>> = new Map();
   /** How many jobs and recent outcomes use each value. */
   readonly #uses: Map<number, number> = new Map();
   /** The values that have lost a use in this entry. */
@@ -95,7 +95,7 @@ export class LargeValues {
     for (const { parts } of extras.messages ?? []) this.count(parts, change);
   }
 
-  /** A record with a large value is never removed from its journal, so the use lasts until `releaseJournal`. */
+  /** For a record of a journal, or a batch of a stream. The use lasts until `releaseJournal`. */
   addToJournal({ id }: Parts, journal: number): void {
     this.unstage(id);
     const row = this.rows.get(id)!;
@@ -103,13 +103,16 @@ export class LargeValues {
     this.#index(journal, id);
   }
 
-  releaseJournal(journal: number): void {
-    for (const id of this.#byJournal.get(journal) ?? []) {
+  /** Ends the uses of a journal or a stream, or only those of the values with these ids. */
+  releaseJournal(journal: number, only?: ReadonlySet<number>): void {
+    const ids = this.#byJournal.get(journal);
+    for (const id of only ?? ids ?? []) {
       const row = this.rows.get(id)!;
       this.rows.set(id, { ...row, journals: row.journals.filter((other) => other !== journal) });
       this.#released.add(id);
+      ids!.delete(id);
     }
-    this.#byJournal.delete(journal);
+    if (ids?.size === 0) this.#byJournal.delete(journal);
   }
 
   shareWith({ id }: Parts, queue: string): void {
@@ -130,7 +133,6 @@ export class LargeValues {
   }
 
   #index(journal: number, id: number): void {
-    if (this.#byJournal.has(journal)) this.#byJournal.get(journal)!.push(id);
-    else this.#byJournal.set(journal, [id]);
+    this.#byJournal.getOrInsertComputed(journal, () => new Set()).add(id);
   }
 }

@@ -64,7 +64,7 @@ export class JobQueue {
   keptIds: Map<KeptState, KeptIds> | undefined;
   settings: Settings | undefined;
   /** The number of workers, by their `levelOf`. */
-  readonly workersByLevel: number[] = [0, 0, 0, 0, 0, 0];
+  readonly workersByLevel: number[] = [0, 0, 0, 0, 0, 0, 0];
   rows = 0;
   /** The number of cancelled jobs that are retained as failed ones. */
   keptCancelled = 0;

@@ -215,7 +215,7 @@ export interface JournalRef {
   readonly partBytes?: number | undefined;
 }
 
-export interface StreamRef extends Omit<JournalRef, "partBytes"> {
+export interface StreamRef extends JournalRef {
   /** How many of its first batches belong to recorded steps. */
   readonly settled: number;
 }
@@ -274,7 +274,7 @@ export interface Worker extends Position {
   readonly state: "idle" | "woken" | "busy";
   /** Only a worker that supports version 2 has one. */
   readonly host?: string | undefined;
-  readonly level?: 3 | 4 | 5 | undefined;
+  readonly level?: 3 | 4 | 5 | 6 | undefined;
   /** Whether it has been told, during this shortage, that its queue is held back. */
   readonly isWarned?: true | undefined;
 }
@@ -372,7 +372,10 @@ export function holderOf({ holder }: Job): Holder {
   return holder;
 }
 
-/** Up to 4, the newest version of the machine whose jobs the worker can run. At 5 it also reads large values. */
+/**
+ * Up to 4, the newest version of the machine whose jobs the worker can run. At 5 it also reads large values,
+ * and at 6 those in streams.
+ */
 export function levelOf({ host, level }: Pick<Worker, "host" | "level">): JobsVersion {
   return host === undefined ? 1 : (level ?? 2);
 }
@@ -388,6 +391,7 @@ export function keyOf({ key, extras: { debounceId } }: Pick<Job, "key" | "extras
 
 /** The lowest `levelOf` a worker that can run the job. */
 export function levelNeededBy({ extras }: Job): JobsVersion {
+  if (extras.stream?.partBytes !== undefined) return 6;
   if ((extras.dataParts ?? extras.journal?.partBytes ?? extras.stream) !== undefined) return 5;
   if (extras.messages?.some(({ parts }) => parts !== undefined)) return 5;
   if (extras.undos !== undefined) return 4;

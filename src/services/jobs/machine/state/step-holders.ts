@@ -8,8 +8,8 @@ import type { LargeValue } from "./large-values.ts";
 import { isFinished, type Job } from "./rows.ts";
 
 /** The sizes of the large values that a job's steps hold. */
-export function heldBytesOf({ extras: { journal } }: Job): number {
-  return journal?.partBytes ?? 0;
+export function heldBytesOf({ extras: { journal, stream } }: Job): number {
+  return (journal?.partBytes ?? 0) + (stream?.partBytes ?? 0);
 }
 
 export class StepHolders {
@@ -48,7 +48,8 @@ export class StepHolders {
     const { queue, id, state, holder, extras } = job;
     const bytes = heldBytesOf(job);
     if (bytes === 0 || isFinished(state)) return;
-    const age = extras.journal!.id;
+    // Streams and journals take their ids from one counter.
+    const age = Math.min(extras.journal?.id ?? Infinity, extras.stream?.id ?? Infinity);
     const isFamily = state === "waiting" || (extras.waits?.children ?? 0) > 0;
     if (isFamily) this.familyBytes += change * bytes;
     if (change === -1) this.#awake.delete(age);

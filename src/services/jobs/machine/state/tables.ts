@@ -312,7 +312,7 @@ export class Tables {
   #withSettledStream(job: Job): Job {
     const { settled, length } = job.extras.stream!;
     if (settled === length) return job;
-    const stream = new Stream(this.journals, this.job(job.queue, job.id)!.extras.stream);
+    const stream = new Stream(this, this.job(job.queue, job.id)!.extras.stream);
     stream.takeBackAll();
     return { ...job, extras: withExtras(job.extras, { stream: stream.ref }) };
   }
@@ -373,7 +373,8 @@ export class Tables {
 
   #discard(journal: JournalRef): void {
     if (journal.partBytes !== undefined) this.largeValues.releaseJournal(journal.id);
-    const isDeferred = this.rules.boundsEntries && (journal.length > SHORT_JOURNAL || this.cascades.rows.has(journal.id));
+    const isDeferred =
+      this.rules.boundsEntries && (journal.length > SHORT_JOURNAL || this.cascades.rows.has(journal.id));
     if (isDeferred) this.discardedJournals.set(journal.id, journal.length);
     else this.journals.delete(journal);
   }

@@ -143,7 +143,7 @@ export const EXTRAS: FieldCodec<Extras> = fields<Extras>({
   steps: value(),
   awaits: value(),
   mayGiveWay: FLAG,
-  stream: fields({ id: COUNT, length: COUNT, bytes: COUNT, memory: COUNT, settled: COUNT }),
+  stream: fields({ id: COUNT, length: COUNT, bytes: COUNT, memory: COUNT, settled: COUNT, partBytes: COUNT }),
   dataParts: PARTS,
   resultParts: PARTS,
 });

@@ -5,6 +5,9 @@
  */
 import { decodeFirstItems, decodeValue, encodeShortLived } from "../../../../kernel/protocol/codec/values.ts";
 import { fingerprintOf } from "../../../../kernel/protocol/fingerprint.ts";
+import type { Parts } from "../part-calls.ts";
+import { partsMemory } from "../quota/lists.ts";
+import type { LargeValues } from "../state/large-values.ts";
 import type { StreamRef } from "../state/rows.ts";
 import type { Journals } from "./journals.ts";
 
@@ -20,6 +23,8 @@ export interface Batch {
   readonly size: number;
   /** An encoded array, which no command decodes. */
   readonly values?: Uint8Array | undefined;
+  /** From version 8, in place of `values`: one large value, without an array around it. */
+  readonly parts?: Parts | undefined;
   readonly buffers?: string | undefined;
 }
 
@@ -29,7 +34,7 @@ interface Head extends Mark, Pick<Batch, "step" | "size"> {
   readonly sent: number;
 }
 
-type Stored = [string, number, number, string, number, number, Batch["values"], Batch["buffers"]];
+type Stored = [string, number, number, string, number, number, Batch["values"], Batch["buffers"], Parts?];
 
 const HEAD_ITEMS = 6;
 const START: Mark = { count: 0, tag: "0" };
@@ -37,10 +42,12 @@ const START: Mark = { count: 0, tag: "0" };
 /** After a change, the caller must write `ref` into its job within the same log entry. */
 export class Stream {
   readonly #store: Journals;
+  readonly #largeValues: LargeValues;
   #ref: StreamRef | undefined;
 
-  constructor(store: Journals, ref: StreamRef | undefined) {
-    this.#store = store;
+  constructor(tables: { readonly journals: Journals; readonly largeValues: LargeValues }, ref: StreamRef | undefined) {
+    this.#store = tables.journals;
+    this.#largeValues = tables.largeValues;
     this.#ref = ref;
   }
 
@@ -85,8 +92,9 @@ export class Stream {
   }
 
   batch(index: number): Batch & Mark {
-    const [step, size, count, tag, , , values, buffers] = decodeValue(this.#store.view(this.#ref!, index)) as Stored;
-    return { step, size, count, tag, values, buffers };
+    const stored = decodeValue(this.#store.view(this.#ref!, index)) as Stored;
+    const [step, size, count, tag, , , values, buffers, parts] = stored;
+    return { step, size, count, tag, values, buffers, ...(parts && { parts }) };
   }
 
   /** The batches of a recorded step, after its first values. */
@@ -99,13 +107,22 @@ export class Stream {
   }
 
   /** `stamp` tells this write from any other, also from those of a cluster with the same past. */
-  append({ step, size, values, buffers }: Batch, stamp: unknown): void {
+  append({ step, size, values, parts, buffers }: Batch, stamp: unknown): void {
     const end = this.markBefore(this.length);
     const { first = this.length, sent = 0 } = this.#lastOpenOf(step) ?? {};
     const tag = size === 0 ? end.tag : hashOf([end.tag, stamp]);
     const stored: Stored = [step, size, end.count + size, tag, first, sent + size, values, buffers];
+    if (parts !== undefined) stored.push(parts);
     const old = this.ref;
-    this.#ref = { ...this.#store.append(old, encodeShortLived(stored), step), settled: old?.settled ?? 0 };
+    const { settled = 0, partBytes } = old ?? {};
+    this.#ref = {
+      ...this.#store.append(old, encodeShortLived(stored), step),
+      settled,
+      ...(partBytes && { partBytes }),
+    };
+    if (parts === undefined) return;
+    this.#largeValues.addToJournal(parts, this.#ref.id);
+    this.#countParts(parts, 1);
   }
 
   /** The step must have open values. */
@@ -127,11 +144,25 @@ export class Stream {
   #rewriteFrom(from: number, stays: (step: string) => boolean): void {
     if (from === this.length) return;
     const kept: (Batch & Mark)[] = [];
-    for (let index = from; index < this.length; index++)
-      if (stays(this.#head(index).step)) kept.push(this.batch(index));
-    this.#ref = { ...this.#store.truncate(this.#ref!, from), settled: this.#ref!.settled };
+    const released = new Set<number>();
+    for (let index = from; index < this.length; index++) {
+      const isKept = stays(this.#head(index).step);
+      const batch = isKept || this.#ref!.partBytes !== undefined ? this.batch(index) : undefined;
+      if (isKept) kept.push(batch!);
+      if (batch?.parts === undefined) continue;
+      released.add(batch.parts.id);
+      this.#countParts(batch.parts, -1);
+    }
+    this.#largeValues.releaseJournal(this.#ref!.id, released);
+    this.#ref = { ...this.#ref!, ...this.#store.truncate(this.#ref!, from) };
     for (const batch of kept) this.append(batch, batch.tag);
     this.#settle();
+  }
+
+  #countParts(parts: Parts, change: 1 | -1): void {
+    const { partBytes: old = 0, ...ref } = this.#ref!;
+    const partBytes = old + change * parts.bytes;
+    this.#ref = { ...ref, memory: ref.memory + change * partsMemory(parts), ...(partBytes > 0 && { partBytes }) };
   }
 
   #settle(): void {

@@ -162,7 +162,7 @@ export function handBack(execution: Execution, job: Job): void {
  */
 export function handBackIfTooOld(execution: Execution, { queue, id }: AttemptRef): void {
   const job = execution.tables.job(queue, id)!;
-  if (execution.tables.workers.get(holderOf(job).worker)!.level === 5) return;
+  if ((execution.tables.workers.get(holderOf(job).worker)!.level ?? 0) >= 5) return;
   handBack(execution, job);
   wakeForJobs(execution, queue);
   if (job.extras.maxLostTogether !== undefined) wakeForLostAttempts(execution, sessionOfWorker(holderOf(job).worker));

@@ -60,7 +60,7 @@ function idempotencyKeyOf(
 }
 
 export function takeUnreported(execution: Execution, queue: JobQueue, input: WorkInput): WorkReply["failed"] {
-  const { maxBytes = MAX_REPLY_BYTES, level } = input;
+  const { maxBytes = MAX_REPLY_BYTES, level = 0 } = input;
   if (queue.unreported.size === 0) return undefined;
   const failed: NonNullable<WorkReply["failed"]>[number][] = [];
   let bytes = 0;
@@ -82,8 +82,8 @@ export function takeUnreported(execution: Execution, queue: JobQueue, input: Wor
       buffers,
       error,
       isUndoing,
-      isDropped: data === undefined || (parts !== undefined && level !== 5),
-      ...(parts && level === 5 && { parts }),
+      isDropped: data === undefined || (parts !== undefined && level < 5),
+      ...(parts && level >= 5 && { parts }),
     });
     execution.tables.writeJob({ ...job, extras: withExtras(extras, { unreported: undefined }) });
   }
