@@ -323,7 +323,7 @@ export const RECIPES: Record<string, (d: Driver) => unknown> = {
     step: d.text(100),
     sent: 0,
     size: 1,
-    values: encodeValue([d.value(limits.MAX_STREAM_VALUE_BYTES - 4096)]),
+    values: encodeValue([d.value(limits.MAX_STEP_RESULT_BYTES - 4096)]),
     buffers: note(d),
   }),
   "viewstampJobs.send": (d) => ({ ...added(d), ...stepValue(d, limits.MAX_MESSAGE_BYTES) }),
