@@ -4,11 +4,11 @@
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import { withInheritedParts } from "./built-in.ts";
+import type { Carried, IfBuffersIn } from "./carried.ts";
 import type {
   AnyCommand,
   AnyMachine,
   AnyQuery,
-  Carried,
   Command,
   CommandContext,
   CommandDeclaration,
@@ -20,7 +20,6 @@ import type {
   QueryContext,
   QueryDeclaration,
   Schema,
-  SchemaOfBuffers,
   Synchronous,
 } from "./definition.ts";
 import { isSynchronousSchema } from "./input.ts";
@@ -30,7 +29,7 @@ import { hasStatefulPattern, isValibot } from "./valibot-inspection.ts";
 
 /** Defines a command whose input has a `Buffer`. The handler gets a `Uint8Array` in its place. */
 export function command<State, Input, Parsed, Output>(
-  schema: SchemaOfBuffers<Input, Parsed>,
+  schema: Schema<Input, Parsed> & IfBuffersIn<Input>,
   handler: (state: State, input: Carried<Parsed>, ctx: CommandContext & JobAdder) => Synchronous<Output>,
   declaration?: CommandDeclaration<NoInfer<Carried<Parsed>>>,
 ): Command<State, Input, Output, Carried<Parsed>>;
@@ -79,7 +78,7 @@ export function command<State, Input, Parsed, Output>(
 
 /** Defines a query whose input has a `Buffer`. The handler gets a `Uint8Array` in its place. */
 export function query<State, Input, Parsed, Output>(
-  schema: SchemaOfBuffers<Input, Parsed>,
+  schema: Schema<Input, Parsed> & IfBuffersIn<Input>,
   handler: (state: State, input: Carried<Parsed>, ctx: QueryContext) => Synchronous<Output>,
   declaration?: QueryDeclaration<NoInfer<Carried<Parsed>>>,
 ): Query<State, Input, Output, Carried<Parsed>>;

@@ -7,6 +7,7 @@ import type { MachineError } from "../protocol/errors.ts";
 import type { Gauge } from "../protocol/machine.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { Viewstamp } from "../protocol/view.ts";
+import type { Carried } from "./carried.ts";
 import type { NameCheck, NamesCheck, Refused } from "./names.ts";
 import type { IndexOf, Table } from "./table.ts";
 
@@ -217,39 +218,6 @@ export type InputOf<Call extends AnyCommand | AnyQuery> = NonNullable<Call["sche
 
 /** The type in which the result of a command or query reaches its caller. */
 export type OutputOf<Call extends AnyCommand | AnyQuery> = Carried<ReturnType<Call>>;
-
-/** A value as a call or a notice delivers it: each `Buffer` in it arrives as a `Uint8Array`. */
-export type Carried<Value> = [WithoutBuffers<Value>] extends [Value] ? Value : WithoutBuffers<Value>;
-
-/** A `Buffer` is recognized by a method, so that programs need no types of Node. */
-type WithoutBuffers<Value> = Value extends { readonly readUInt8: unknown } & Uint8Array<infer Memory>
-  ? Uint8Array<Memory>
-  : Value extends string | number | bigint | boolean | Uint8Array | Date | ((...args: never) => unknown)
-    ? Value
-    : Value extends ReadonlyMap<infer Key, infer Item>
-      ? Value extends Map<Key, Item>
-        ? Map<WithoutBuffers<Key>, WithoutBuffers<Item>>
-        : ReadonlyMap<WithoutBuffers<Key>, WithoutBuffers<Item>>
-      : Value extends ReadonlySet<infer Item>
-        ? Value extends Set<Item>
-          ? Set<WithoutBuffers<Item>>
-          : ReadonlySet<WithoutBuffers<Item>>
-        : Value extends readonly unknown[]
-          ? ItemsWithoutBuffers<Value>
-          : Value extends object
-            ? { [Name in keyof Value]: WithoutBuffers<Value[Name]> }
-            : Value;
-
-/** A mapped array is expanded at once, which never ends for a recursive type. So only tuples are mapped. */
-type ItemsWithoutBuffers<Items extends readonly unknown[]> = Items[number][] extends Items
-  ? Items extends unknown[]
-    ? WithoutBuffers<Items[number]>[]
-    : readonly WithoutBuffers<Items[number]>[]
-  : { [Index in keyof Items]: WithoutBuffers<Items[Index]> };
-
-/** A schema whose input has a `Buffer`. A schema that only makes one is not of this type, and nor is a generic one. */
-export type SchemaOfBuffers<Input, Parsed> = Schema<Input, Parsed> &
-  ([WithoutBuffers<Input>] extends [Input] ? never : unknown);
 
 /** An empty set of commands or queries. */
 export type NoCalls = Readonly<Record<never, never>>;
