@@ -69,6 +69,15 @@ export interface PullOptions extends LiveOptions, Pick<CommandOptions, "subject"
   readonly known?: string | undefined;
   /** Called now and then with a log index at which the query still had the known result. */
   readonly onUnchanged?: ((at: number) => void) | undefined;
+  /** Shared by pulls of one query and input, each of which knows the result of the one before. It begins empty. */
+  readonly series?: PullSeries | undefined;
+}
+
+/** What a pull leaves for the next, so that the query need not be encoded, sent and checked again. */
+export interface PullSeries {
+  body?: Uint8Array | undefined;
+  /** The subscription that the primary has kept, on which of the client's connections, and since when. */
+  kept?: { readonly xid: number; readonly connection: number; readonly at: number } | undefined;
 }
 
 /** The result of `pull`. */

@@ -248,10 +248,22 @@ export class PromiseClient implements AdminCore, EngineObserver {
           reject(error);
         }
       };
-      const { known = "", timeoutMs = this.#timeoutMs, signal, onTrouble, onUnchanged } = options;
+      const { known = "", timeoutMs = this.#timeoutMs, signal, onTrouble, onUnchanged, series } = options;
       // A pull may wait for days, and must not keep a shared buffer alive.
-      const body = this.#encode(machine, query, input, options).slice();
-      this.#engine.pull({ what, body, known, timeoutMs, signal, onTrouble, onUnchanged, resolve: published, reject });
+      const body = series?.body ?? this.#encode(machine, query, input, options).slice();
+      if (series !== undefined) series.body = body;
+      this.#engine.pull({
+        what,
+        body,
+        known,
+        timeoutMs,
+        signal,
+        onTrouble,
+        onUnchanged,
+        series,
+        resolve: published,
+        reject,
+      });
     });
   }
 

@@ -8,14 +8,14 @@ import { fingerprintOf } from "../protocol/fingerprint.ts";
 import { checkOption, checkSignal, refuseUnknown } from "../protocol/option-checks.ts";
 import { offAbort, onAbort } from "./aborts.ts";
 import { checkSubject } from "./argument-checks.ts";
-import type { ClientCore, LiveOptions, Pulled, PullOptions } from "./contract.ts";
+import type { ClientCore, LiveOptions, Pulled, PullOptions, PullSeries } from "./contract.ts";
 import { Handlers } from "./handlers.ts";
 
 /** Waits for one result of a query of the subscription's machine. */
 export type Puller = (
   query: string,
   input: unknown,
-  options?: Pick<PullOptions, "known" | "onUnchanged">,
+  options?: Pick<PullOptions, "known" | "onUnchanged" | "series">,
 ) => Promise<Pulled>;
 
 export const LIVE_OPTION_NAMES: readonly string[] = ["signal", "timeoutMs", "onTrouble"];
@@ -34,8 +34,9 @@ export function liveQuery(
   refuseUnknown(options, [...LIVE_OPTION_NAMES, "subject"], "a live query");
   checkSubject(options.subject);
   return subscription(core, machine, options, async function* (pull) {
+    const series: PullSeries = { body: undefined, kept: undefined };
     for (let known = ""; ;) {
-      const { value, body } = await pull(query, input, { known });
+      const { value, body } = await pull(query, input, { known, series });
       known = fingerprintOf(body);
       yield value;
     }
@@ -47,7 +48,7 @@ export type AtClose = "ends" | "rejects";
 
 /**
  * Runs `produce` until the signal aborts, the client closes or the consumer leaves. These end the iteration without an
- * error, unless `atClose` says otherwise. Nothing is asked or held between two calls of `next`.
+ * error, unless `atClose` says otherwise. Nothing is asked between two calls of `next`.
  * @throws {ViewstampError} `InvalidOptions`, at once
  */
 export function subscription<Item>(
@@ -78,6 +79,7 @@ export function subscription<Item>(
       const pulled = await core.pull(machine, query, input, {
         known: own?.known,
         onUnchanged: own?.onUnchanged,
+        series: own?.series,
         signal: left.signal,
         timeoutMs: limit,
         onTrouble,

@@ -98,10 +98,10 @@ export function queryContext(
   readable: readonly NamePattern[] = UNRESTRICTED,
   onTimeRead?: () => void,
   date?: number,
-  onRightsRead?: () => void,
+  onRightsRead?: (part: "rights") => void,
 ): QueryContext {
   const mayRead = (name: string): boolean => {
-    onRightsRead?.();
+    onRightsRead?.("rights");
     return readable.some((granted) => covers(granted, { name, isPrefix: false }));
   };
   if (onTimeRead === undefined && onRightsRead === undefined) return { now, date, readable, mayRead };
@@ -115,7 +115,7 @@ export function queryContext(
       return date;
     },
     get readable() {
-      onRightsRead?.();
+      onRightsRead?.("rights");
       return readable;
     },
     mayRead,

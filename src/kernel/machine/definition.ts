@@ -317,6 +317,8 @@ export interface MachineParts<State, Notice, Previous> {
    */
   readonly gauges?: (state: State, ctx?: QueryContext) => readonly Gauge[];
   /**
+   * Only for a state without a `Table`. With tables, nodes know what each live query has read, and ignore this.
+   *
    * Returns every name whose data has changed after the log index `after`, or `undefined` if that is not known. A live
    * query then runs again only when one of its `names` has changed, so it must read nothing else. This function must be
    * fast and change nothing. It needs no new machine version.

@@ -16,6 +16,7 @@ import type {
   MachineDigester,
   MachineVersion,
   Notice,
+  ReadIndex,
   ReplicatedMachine,
   Stopwatch,
   SupportedVersions,
@@ -36,6 +37,7 @@ import { type Executor, tryDecodeCall } from "./interceptor.ts";
 import { CombinedMemory } from "./memory.ts";
 import type { MachineHooks } from "./parts.ts";
 import { PlainState } from "./plain/plain-state.ts";
+import { TableReadIndex } from "./read-index.ts";
 import { Router } from "./router.ts";
 import { DEFAULT_MAX_REPLY_BYTES } from "./runner/instance.ts";
 import { dryRunOfInit, initialState } from "./runner/migration.ts";
@@ -226,6 +228,11 @@ export class Combination implements ReplicatedMachine {
     const call = tryDecodeCall(query);
     const listing = call && answerAboutTables(call, this.#router.running, this.#maxReplyBytes);
     return listing ?? this.#front.query(call, { now, calendarOffset, guessedOffset, asker, onThrown, onTimeRead });
+  }
+
+  readIndex<Query>(machine: string): ReadIndex<Query> | undefined {
+    const runner = this.#router.all.get(machine);
+    return runner?.isUsers === true ? new TableReadIndex(runner) : undefined;
   }
 
   changedNames(machine: string, after: number): readonly string[] | undefined {

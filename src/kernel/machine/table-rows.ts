@@ -10,6 +10,7 @@ import { assert } from "../protocol/errors.ts";
 import { keyDigest, rowDigest } from "../util/digests.ts";
 import { differences } from "../util/tree-differences.ts";
 import { forkOf, type Tree, treeOf, VersionedMap } from "../util/versioned-map.ts";
+import type { KeyRange } from "./key-ranges.ts";
 import {
   checkKey,
   compareKeys,
@@ -53,7 +54,23 @@ interface Transaction {
   readonly undo: [Key, Packed | undefined][];
 }
 
+/** Learns what live queries read from the rows of a primary's state, and what is written to them. */
+export interface RowsWatcher {
+  usedKeyType(type: string): void;
+  readKey(key: Key): void;
+  /** The scan narrows the returned range to the keys that it has passed. `undefined` while no live query runs. */
+  readRange(low: Key | undefined, high: Key | undefined, except: Key | undefined): KeyRange | undefined;
+  readSize(): void;
+  readAll(): void;
+  wrote(key: Key): void;
+  cleared(): void;
+  committed(size: number): void;
+  rolledBack(): void;
+}
+
 export class Rows {
+  /** A fork has none. */
+  watcher: RowsWatcher | undefined = undefined;
   #contents: Contents = emptyContents("string");
   #bytes = 0;
   #digest = 0;
@@ -67,6 +84,7 @@ export class Rows {
   }
 
   get size(): number {
+    this.watcher?.readSize();
     return this.#contents.map.size;
   }
 
@@ -82,6 +100,7 @@ export class Rows {
 
   get(key: Key): Packed | undefined {
     this.#check(key);
+    this.watcher?.readKey(key);
     return this.#contents.map.get(key);
   }
 
@@ -94,6 +113,7 @@ export class Rows {
     const isUpdate = old !== undefined && row !== undefined;
     const own = isUpdate && typeof key !== "object" ? key : ownKey(key);
     if (transaction?.contents === this.#contents) transaction.undo.push([own, old]);
+    if (old !== row) this.watcher?.wrote(own);
     this.#store(own, row);
     const ofKey = keyDigest(key);
     this.#digest = (this.#digest + rowDigest(ofKey, row) - rowDigest(ofKey, old)) | 0;
@@ -112,6 +132,7 @@ export class Rows {
 
   clear(): void {
     this.#beginWrite();
+    if (this.size > 0) this.watcher?.cleared();
     this.#contents = emptyContents("string");
     this.#bytes = 0;
     this.#digest = 0;
@@ -137,6 +158,8 @@ export class Rows {
     const start = isPrefix && sign < 0 ? endOfPrefix(from as KeyPart[]) : from;
     const end = isPrefix && sign > 0 ? endOfPrefix(to as KeyPart[]) : to;
     let last = after === undefined || (start !== undefined && sign * compareKeys(after, start) < 0) ? undefined : after;
+    const far = sign > 0 ? "high" : "low";
+    const read = this.watcher?.readRange(sign > 0 ? (last ?? start) : end, sign > 0 ? end : (last ?? start), last);
     for (let changes = -1; changes !== this.#changes;) {
       changes = this.#changes;
       const visited = last;
@@ -145,18 +168,23 @@ export class Rows {
         if (last === visited && visited !== undefined && compareKeys(entry[0], visited) === 0) continue;
         if (end !== undefined && sign * compareKeys(entry[0], end) > 0) return;
         last = entry[0];
+        // A loop that stops here has seen nothing beyond this key.
+        if (read !== undefined) read[far] = last;
         yield entry;
+        if (read !== undefined) read[far] = end;
         if (changes !== this.#changes) break;
       }
     }
   }
 
   snapshot(): IterableIterator<[Key, Packed]> {
+    this.watcher?.readAll();
     return this.#contents.map.snapshot();
   }
 
   /** A `free` copy, made in constant time. */
   fork(): Rows {
+    this.watcher?.readAll();
     const fork = new Rows(this.#checkKey);
     fork.#contents = { ...this.#contents, map: forkOf(this.#contents.map) };
     fork.#bytes = this.#bytes;
@@ -166,6 +194,7 @@ export class Rows {
 
   /** Not private, because a machine and its node may have loaded different copies of this package. */
   get tree(): Tree<Key, Packed> {
+    this.watcher?.readAll();
     return treeOf(this.#contents.map);
   }
 
@@ -184,12 +213,14 @@ export class Rows {
   }
 
   commit(): void {
+    this.watcher?.committed(this.size);
     this.#access = "readOnly";
   }
 
   rollBack(): void {
     assert(typeof this.#access !== "string", "only a transaction is rolled back");
     const { contents, bytes, digest, undo } = this.#access;
+    this.watcher?.rolledBack();
     this.#contents = contents;
     this.#bytes = bytes;
     this.#digest = digest;
@@ -212,8 +243,10 @@ export class Rows {
   #check(key: Key): void {
     this.#checkKey(key);
     const type = kindOfKey(key);
-    const { keyType } = this.#contents;
-    if (type !== keyType && this.size > 0) throw new TypeError(`the keys of this table are ${keyType}s, not ${type}s`);
+    const { keyType, map } = this.#contents;
+    if (type === keyType || map.size === 0) return this.watcher?.usedKeyType(type);
+    this.watcher?.readAll();
+    throw new TypeError(`the keys of this table are ${keyType}s, not ${type}s`);
   }
 }
 

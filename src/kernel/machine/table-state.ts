@@ -81,6 +81,8 @@ export function fullName({ name, index }: Omit<StoredTable, "rows">): string {
 }
 
 export class TableState {
+  /** Set while live queries have read sets. It gets each `view`. */
+  onView: ((view: Fields) => void) | undefined;
   #tables: readonly TableField[] = [];
   #stored: readonly StoredTable[] = [];
   /** `undefined` until `index`. A state that a migration only passes through never gets that far. */
@@ -99,6 +101,11 @@ export class TableState {
 
   get bytes(): number {
     return this.#stored.reduce((sum, { rows }) => sum + rows.bytes, this.#fields.length);
+  }
+
+  /** Each commit replaces the array. */
+  get encodedFields(): Uint8Array {
+    return this.#fields;
   }
 
   get names(): readonly string[] {
@@ -131,6 +138,7 @@ export class TableState {
   view(): Fields {
     const state = decodeStored(this.#fields) as Fields;
     for (const { name, table } of this.#tables) state[name] = table;
+    this.onView?.(state);
     return state;
   }
 

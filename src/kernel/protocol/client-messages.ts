@@ -61,6 +61,8 @@ export interface Subscribe {
   readonly xid: number;
   /** The fingerprint of the result that the client has; empty if it has none. */
   readonly known: string;
+  /** Asks the primary to keep the subscription after its answer. Only for a node that `keepsSubscriptions`. */
+  readonly keeps?: boolean | undefined;
   readonly body: Uint8Array;
   /** As in `Query`. */
   readonly scope?: ReadScope | undefined;
@@ -68,10 +70,22 @@ export interface Subscribe {
   readonly subject?: string | undefined;
 }
 
+/**
+ * A `subscribe` that `keeps`, with the query of one that the primary has answered and kept. If the primary no longer
+ * has that one, the refusal is `INVALID`, and the client subscribes again.
+ */
+export interface Resume extends Pick<Subscribe, "xid" | "known"> {
+  readonly type: "resume";
+  /** The xid of the kept subscription. */
+  readonly kept: number;
+}
+
 /** Withdraws the `subscribe` with this number. It has no answer. */
 interface Unsubscribe {
   readonly type: "unsubscribe";
   readonly xid: number;
+  /** Withdraws all of the connection instead, also those that are kept. The node sets it; it is never sent. */
+  readonly isForAll?: true;
 }
 
 /** A subscriber's heartbeat. A primary that is serving answers with `pong`. */
@@ -157,7 +171,7 @@ export interface Digest {
 export type ClientMessage =
   Request | Open | End | Query | KeepAlive | AskStatus | AskDigest | Change | Copy | SubscriberMessage;
 
-export type SubscriberMessage = Subscribe | Unsubscribe | Ping;
+export type SubscriberMessage = Subscribe | Resume | Unsubscribe | Ping;
 
 /** The messages that concern the connection itself and never reach the core. */
 export type ConnectionMessage = Authenticate | SessionTicket;
@@ -255,6 +269,8 @@ export interface Published {
   /** The last log index at which the primary saw the result that the client has; 0 if it never did. */
   readonly unchangedAt: number;
   readonly body: Uint8Array;
+  /** Further subscriptions that get this result. Only those that asked to be kept share a message. */
+  readonly others?: readonly number[] | undefined;
 }
 
 /** At log index `at`, the subscriptions in `unchanged` still had the results that the client has. */

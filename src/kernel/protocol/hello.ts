@@ -60,6 +60,8 @@ export interface Welcome {
   readonly driftPercent: number;
   /** The listener's proof of the secret, if it sent a challenge. */
   readonly authentication: Uint8Array | undefined;
+  /** Whether the node knows `keeps` and `resume`. An older relay drops this field, and the client then uses neither. */
+  readonly keepsSubscriptions?: boolean | undefined;
   /** Set by a node that relays the connection, on the primary's welcome. */
   readonly relayedBy?: NodeId | undefined;
 }

@@ -38,7 +38,7 @@ export interface Asker {
   /** As in `EntryContext`. */
   readonly subject?: string | undefined;
   /** Called if the query reads the subject or the rights. Its result then holds only for callers with the same ones. */
-  readonly onCallerRead?: (() => void) | undefined;
+  readonly onCallerRead?: ((part: "subject" | "rights") => void) | undefined;
 }
 
 export interface ReplyCheck {
@@ -265,6 +265,27 @@ export interface TickingMachines {
   needOf(name: string, now: number, calendarOffset: number | undefined): TickNeed;
 }
 
+/** How much a query has read. `whole` is all of at least one table. */
+export type ReadExtent = "nothing" | "part" | "whole";
+
+/** What the live queries of one machine have read. Without tables in the state, every query reads `nothing`. */
+export interface ReadIndex<Query> {
+  readonly hasTables: boolean;
+  /** An estimate of the memory of the read sets. */
+  readonly bytes: number;
+  /** Notes what `run` reads. No entry may have been executed since `collect`. */
+  record<Result>(run: () => Result): Result;
+  /**
+   * Makes the last record the query's read set. If that would add more than `maxBytes`, each table that was read counts
+   * as read whole.
+   */
+  keep(query: Query, maxBytes: number): ReadExtent;
+  delete(query: Query): void;
+  /** Visits each query whose reads have been written since its `keep`, at least in the first call after the write. */
+  collect(visit: (query: Query) => void): void;
+  close(): void;
+}
+
 /** What keeps subscribers, watchers and waiting sessions up to date. */
 export interface MachineUpdates {
   /**
@@ -272,6 +293,8 @@ export interface MachineUpdates {
    * `undefined` if anything may have changed. Never throws, changes nothing.
    */
   changedNames(machine: string, after: number): readonly string[] | undefined;
+  /** A new index for a user's machine. The one before must have been closed. */
+  readIndex<Query>(machine: string): ReadIndex<Query> | undefined;
   /** That of the present state, if a running machine has one. */
   readonly history: WatchHistory | undefined;
   /**

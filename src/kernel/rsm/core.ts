@@ -296,7 +296,9 @@ export class Core {
   #needsNoFollowUp(event: CoreEvent): boolean {
     if (!this.output.isEmpty) return false;
     if (event.type === "message") return event.message.type === "alive";
-    return event.type === "client" && (event.message.type === "request" || event.message.type === "query");
+    if (event.type !== "client") return false;
+    const { type } = event.message;
+    return type === "request" || type === "query" || type === "resume";
   }
 
   #dispatch(event: CoreEvent, now: number): void {

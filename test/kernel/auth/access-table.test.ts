@@ -199,8 +199,8 @@ test("the table has every message and every call", () => {
   const all = [...Object.keys(clientCodecs), ...callsOf(kv), ...callsOf(locks)];
   assert.equal(
     all.filter((name) => !covered.has(name)),
-    ["authenticate", "unsubscribe"],
-    "authenticate has the test below; unsubscribe has no answer and names only its own connection's subscriptions",
+    ["authenticate", "resume", "unsubscribe"],
+    "authenticate has the test below; the others name only their own connection's subscriptions (subscriptions.test.ts)",
   );
 });
 

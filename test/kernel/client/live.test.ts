@@ -195,4 +195,25 @@ test("a primary with many subscribers spaces their heartbeats, which is not a ti
   assert.equal([state.pulls, state.pings], [2, 10]);
 });
 
+/** The messages that a live query sends to a primary that answers each at once, and refuses the second `resume`. */
+async function requestsTo(welcome) {
+  const world = new ScriptedCluster();
+  const requests = [];
+  world.node("a", { welcome }).answer = ({ type, xid, keeps }) => {
+    if (type === "ping") return [{ type: "pong", xid, at: 1, unchanged: [] }];
+    const value = requests.push(keeps ? "keep" : type);
+    if (type === "resume" && value === 3)
+      return [{ type: "declined", xid, code: "INVALID", outcomeUnknown: false, text: "not kept" }];
+    return [{ type: "published", xid, at: 1, unchangedAt: 0, body: encodeReply({ type: "ok", value }) }];
+  };
+  const results = liveQuery(world.client(), "m", "q", null);
+  for (const pauseMs of [10, 10, 10, 2000, 10]) await Promise.all([results.next(), world.clock.advance(pauseMs)]);
+  return requests;
+}
+
+test("a live query resumes its subscription only at a primary that keeps it", async () => {
+  assert.equal(await requestsTo({}), Array(5).fill("subscribe"));
+  assert.equal(await requestsTo({ keepsSubscriptions: true }), ["keep", "resume", "resume", "keep", "resume", "keep"]);
+});
+
 test.run();

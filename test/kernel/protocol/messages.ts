@@ -192,7 +192,11 @@ export const clientMessages: OneOfEach<ClientMessage | ConnectionMessage> = {
   authenticate: record({ xid: count, credential: text }),
   sessionTicket: record({ session: viewstamp, ticket: bytes }),
   request: record({ session: viewstamp, number: positive, acknowledgedThrough: count, skip: flag, body: bytes }),
-  subscribe: record({ xid: count, known: fc.string({ maxLength: 24 }), body: bytes }),
+  subscribe: fc.oneof(
+    record({ xid: count, known: fc.string({ maxLength: 24 }), body: bytes }),
+    record({ xid: count, known: fc.string({ maxLength: 24 }), body: bytes, keeps: fc.constant(true) }),
+  ),
+  resume: record({ xid: count, known: fc.string({ maxLength: 24 }), kept: count }),
   unsubscribe: record({ xid: count }),
   ping: record({ xid: count }),
   open: record({ xid: count, ttlMs: positive }),
@@ -282,7 +286,10 @@ export const serverMessages: OneOfEach<ServerMessage> = {
     machines: fc.array(record({ name: fc.constant("kv"), digest: count })),
   }),
   thrown: record({ name: text, message: text }),
-  published: record({ xid: count, at: count, unchangedAt: count, body: bytes }),
+  published: fc.oneof(
+    record({ xid: count, at: count, unchangedAt: count, body: bytes }),
+    record({ xid: count, at: count, unchangedAt: count, body: bytes, others: fc.array(count, { minLength: 1 }) }),
+  ),
   pong: record({ xid: count, at: count, intervalMs: count, unchanged: fc.array(count, { maxLength: 8 }) }),
 };
 

@@ -295,5 +295,7 @@ export class ClientLink implements ConnectionHandler {
 
 /** Whether a live node answers this message without delay. Only then is silence a sign of failure. */
 function isAnsweredAtOnce(message: ClientMessage | ConnectionMessage): boolean {
-  return message.type === "subscribe" ? message.known === "" : message.type !== "unsubscribe";
+  return message.type === "subscribe"
+    ? message.known === ""
+    : message.type !== "unsubscribe" && message.type !== "resume";
 }

@@ -1,7 +1,7 @@
 /**
- * The client's side of subscriptions (docs/internals/messages.md#subscriptions). A pull is one `subscribe` message. It
- * is sent again on each new connection until it is answered, and while pulls wait, a heartbeat checks that the primary
- * is still serving.
+ * The client's side of subscriptions (docs/internals/messages.md#subscriptions). A pull is one `subscribe` message, or
+ * a `resume` if the primary has kept the pull before. It is sent again on each new connection until it is answered, and
+ * while pulls wait, a heartbeat checks that the primary is still serving.
  * @module
  */
 import type { Declined, Pong, Published, Thrown } from "../../protocol/client-messages.ts";
@@ -9,13 +9,15 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import type { ViewstampError } from "../../protocol/errors.ts";
 import { offAbort, onAbort } from "../aborts.ts";
 import type { ClientLink } from "../connection/link.ts";
-import type { PullOptions } from "../contract.ts";
+import type { PullOptions, PullSeries } from "../contract.ts";
 import { FINAL_REFUSALS, refusedError } from "../errors.ts";
 
 /** After this many heartbeats without an answer, `onTrouble` is called. A failover usually takes less. */
 const OUTAGE_BEATS = 4;
 const MIN_HEARTBEAT_MS = 20;
 const MAX_HEARTBEAT_MS = 5000;
+/** The primary keeps a subscription for twice as long. A `resume` that comes too late only costs a round trip. */
+const KEPT_MS = 500;
 
 export interface Pull extends PullOptions {
   /** The name of the query in error messages, such as `stock.count`. */
@@ -42,6 +44,8 @@ interface Waiting {
   readonly xid: number;
   readonly pull: Pull;
   readonly aborted: () => void;
+  /** What was last sent. After `keep` or `resume`, the primary keeps the subscription. */
+  request: "subscribe" | "keep" | "resume";
   /**
    * Heartbeats since the primary last answered. They are counted and not timed, so a pause of this process adds only
    * one.
@@ -63,6 +67,8 @@ export class ClientSubscriptions {
   #skippedBeats = 0;
   /** The xid of the unanswered ping on this connection. */
   #ping: number | undefined;
+  /** Counts the connections. */
+  #connection = 0;
 
   constructor(owner: SubscriptionsOwner) {
     this.#owner = owner;
@@ -77,11 +83,18 @@ export class ClientSubscriptions {
   /** The signal must not be aborted yet. */
   add(pull: Pull): void {
     const aborted = (): void => this.#cancel(waiting, pull.signal?.reason);
-    const waiting: Waiting = { xid: this.#owner.nextXid(), pull, aborted, silentBeats: 0 };
+    const waiting: Waiting = { xid: this.#owner.nextXid(), pull, aborted, request: "subscribe", silentBeats: 0 };
     this.#all.set(waiting.xid, waiting);
     this.#unsent.add(waiting);
     if (pull.signal !== undefined) onAbort(pull.signal, aborted);
     this.#timer ??= this.#owner.environment.setTimer(this.#heartbeatMs, () => this.#beat());
+  }
+
+  #takeKept(series: PullSeries | undefined): number | undefined {
+    if (series?.kept === undefined) return undefined;
+    const { xid, connection, at } = series.kept;
+    series.kept = undefined;
+    return connection === this.#connection && this.#owner.environment.now() - at < KEPT_MS ? xid : undefined;
   }
 
   /** Sends what is due to the primary. */
@@ -89,11 +102,16 @@ export class ClientSubscriptions {
     if (this.#all.size === 0 && this.#withdrawn.length === 0) return;
     for (const xid of this.#withdrawn.splice(0)) link.send({ type: "unsubscribe", xid });
     for (const waiting of this.#unsent) {
-      const { known, body } = waiting.pull;
+      const { xid, pull } = waiting;
+      const { known, body } = pull;
       if (known === "" && this.#prompt.size >= maxInFlight) break;
       if (known === "") this.#prompt.add(waiting);
       this.#unsent.delete(waiting);
-      link.send({ type: "subscribe", xid: waiting.xid, known, body });
+      const kept = this.#takeKept(pull.series);
+      const keeps = pull.series !== undefined && link.welcome?.keepsSubscriptions === true;
+      waiting.request = kept !== undefined ? "resume" : keeps ? "keep" : "subscribe";
+      if (kept !== undefined) link.send({ type: "resume", xid, known, kept });
+      else link.send(keeps ? { type: "subscribe", xid, known, body, keeps } : { type: "subscribe", xid, known, body });
     }
     if (!this.#isPingDue || this.#ping !== undefined) return;
     this.#isPingDue = false;
@@ -102,8 +120,15 @@ export class ClientSubscriptions {
   }
 
   published(message: Published, thrown: Thrown | undefined): void {
-    const waiting = this.#all.get(message.xid);
+    const at = this.#owner.environment.now();
+    this.#answered(message.xid, message, thrown, at);
+    if (message.others !== undefined) for (const xid of message.others) this.#answered(xid, message, thrown, at);
+  }
+
+  #answered(xid: number, message: Published, thrown: Thrown | undefined, at: number): void {
+    const waiting = this.#all.get(xid);
     if (waiting === undefined) return;
+    if (waiting.request !== "subscribe") waiting.pull.series!.kept = { xid, connection: this.#connection, at };
     this.#remove(waiting);
     this.#primaryAnswered(waiting);
     waiting.pull.resolve(message, thrown);
@@ -116,7 +141,7 @@ export class ClientSubscriptions {
     for (const one of unchanged) this.#all.get(one)?.pull.onUnchanged?.(at);
   }
 
-  /** Returns whether the refusal concerns a subscription and is only temporary. */
+  /** Returns whether the refusal concerns a subscription, and calls for a pause before it is sent again. */
   declined({ xid, code, text }: Declined): boolean {
     if (xid === this.#ping) {
       this.#ping = undefined;
@@ -124,6 +149,10 @@ export class ClientSubscriptions {
     }
     const waiting = this.#all.get(xid);
     if (waiting === undefined) return false;
+    if (waiting.request === "resume" && code === "INVALID") {
+      this.#unsent.add(waiting);
+      return false;
+    }
     const final = code === "INVALID" ? "InvalidInput" : FINAL_REFUSALS[code];
     if (final === undefined) {
       this.#skippedBeats = 0;
@@ -142,6 +171,7 @@ export class ClientSubscriptions {
     this.#withdrawn = [];
     this.#skippedBeats = 0;
     this.#ping = undefined;
+    this.#connection++;
     for (const waiting of this.#all.values()) this.#unsent.add(waiting);
   }
 

@@ -195,7 +195,7 @@ export class Calls {
 function giveSubject(ctx: object, { machines }: MachineInstance, asker: Asker | undefined): SubjectReader {
   const subject = new SubjectReader(machines, asker?.subject);
   const get = (): string | undefined => {
-    asker?.onCallerRead?.();
+    asker?.onCallerRead?.("subject");
     return subject.read();
   };
   Object.defineProperty(ctx, "subject", { get });

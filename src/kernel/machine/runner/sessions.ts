@@ -41,7 +41,7 @@ function fitsInFrame({ maxReplyBytes, faults }: MachineInstance, { length }: Uin
 export function changedNames(machine: MachineInstance, after: number): readonly string[] | undefined {
   const { parts, step, faults } = machine;
   if (step.viewstamp.seqno <= after) return [];
-  if (parts.changedNames === undefined) return undefined;
+  if (parts.changedNames === undefined || machine.tables !== undefined) return undefined;
   const names = (state: object): readonly string[] | undefined => {
     const changed = parts.changedNames?.(state, after);
     if (changed === undefined || changed.every((name) => typeof name === "string")) return changed?.slice();

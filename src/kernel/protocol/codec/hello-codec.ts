@@ -73,6 +73,7 @@ const reply: Schema<HelloReply> = v.variant("accepted", [
     maxBodyBytes: positive,
     driftPercent: quantity,
     authentication: v.undefinedable(bytes),
+    keepsSubscriptions: v.optional(v.boolean()),
     relayedBy: v.optional(id),
   }) satisfies Schema<Welcome>,
   v.object({

@@ -56,6 +56,12 @@ function readOneOf<T>(reader: Reader, list: readonly T[], what: string): T {
   return list[index]!;
 }
 
+function readFingerprint(reader: Reader): string {
+  const known = reader.text();
+  if (known.length > MAX_ID_LENGTH) throw badMessage(`a fingerprint of ${known.length} characters`);
+  return known;
+}
+
 const request: MessageCodec<Request> = {
   code: 64,
   write(writer, { session, number, acknowledgedThrough, skip, body }) {
@@ -101,17 +107,34 @@ export const clientCodecs: CodecTable<ClientMessage | ConnectionMessage> = {
   query,
   subscribe: {
     code: 67,
-    write(writer, { xid, known, body }) {
+    write(writer, { xid, known, body, keeps }) {
       writer.varuint(xid);
       writer.text(known);
       writer.block(body);
+      if (keeps === true) writer.u8(1);
     },
     read(reader) {
       const xid = reader.varuint();
-      const known = reader.text();
-      if (known.length > MAX_ID_LENGTH) throw badMessage(`a fingerprint of ${known.length} characters`);
-      return { type: "subscribe", xid, known, body: reader.block() };
+      const known = readFingerprint(reader);
+      const body = reader.block();
+      if (reader.left === 0) return { type: "subscribe", xid, known, body };
+      if (reader.u8() !== 1) throw badMessage("a subscription with an unknown flag");
+      return { type: "subscribe", xid, known, body, keeps: true };
     },
+  },
+  resume: {
+    code: 70,
+    write(writer, { xid, known, kept }) {
+      writer.varuint(xid);
+      writer.text(known);
+      writer.varuint(kept);
+    },
+    read: (reader) => ({
+      type: "resume",
+      xid: reader.varuint(),
+      known: readFingerprint(reader),
+      kept: reader.varuint(),
+    }),
   },
   unsubscribe: {
     code: 68,
@@ -255,19 +278,23 @@ export const serverCodecs: CodecTable<ServerMessage> = {
   },
   published: {
     code: 134,
-    write(writer, { xid, at, unchangedAt, body }) {
+    write(writer, { xid, at, unchangedAt, body, others }) {
       writer.varuint(xid);
       writer.varuint(at);
       writer.varuint(unchangedAt);
       writer.block(body);
+      if (others !== undefined) for (const one of others) writer.varuint(one);
     },
-    read: (reader) => ({
-      type: "published",
-      xid: reader.varuint(),
-      at: reader.varuint(),
-      unchangedAt: reader.varuint(),
-      body: reader.block(),
-    }),
+    read(reader) {
+      const xid = reader.varuint();
+      const at = reader.varuint();
+      const unchangedAt = reader.varuint();
+      const body = reader.block();
+      if (reader.left === 0) return { type: "published", xid, at, unchangedAt, body };
+      const others: number[] = [];
+      while (reader.left > 0) others.push(reader.varuint());
+      return { type: "published", xid, at, unchangedAt, body, others };
+    },
   },
   pong: {
     code: 135,

@@ -178,6 +178,8 @@ export class ClientGuard {
       case "end":
       case "askStatus":
       case "ping":
+      // Its `subscribe` was checked, and is withdrawn when the rights change.
+      case "resume":
         return NOTHING;
       // This covers membership changes, backups, and any message type that is added later without a rule here.
       default:

@@ -1,10 +1,10 @@
 /**
  * Keeps the subscriptions of one connection within its rights. Rights are checked when a subscription arrives, but it
  * may wait for longer than they last. So when the credential expires or its rights change, all subscriptions are
- * withdrawn and refused. The client sends them again, and they are checked again.
+ * withdrawn, and those that wait are refused. The client sends them again, and they are checked again.
  * @module
  */
-import type { ClientMessage, ServerMessage } from "../../protocol/client-messages.ts";
+import type { ClientMessage, Published, ServerMessage } from "../../protocol/client-messages.ts";
 
 export interface SubscribedConnection {
   toCore(message: ClientMessage): void;
@@ -15,6 +15,8 @@ export class ConnectionSubscriptions {
   readonly #connection: SubscribedConnection;
   /** The xids of the subscriptions that the core has not answered. */
   readonly #waiting: Set<number> = new Set();
+  /** Whether the core may have any subscription, waiting or kept. */
+  #hasSubscribed = false;
 
   constructor(connection: SubscribedConnection) {
     this.#connection = connection;
@@ -22,21 +24,28 @@ export class ConnectionSubscriptions {
 
   /** A message is passed to the core. */
   passed(message: ClientMessage): void {
-    if (message.type === "subscribe") this.#waiting.add(message.xid);
+    this.#hasSubscribed ||= message.type === "subscribe";
+    if (message.type === "subscribe" || message.type === "resume") this.#waiting.add(message.xid);
     else if (message.type === "unsubscribe") this.#waiting.delete(message.xid);
   }
 
-  /** Returns whether the subscription was still waiting. */
-  answered(xid: number): boolean {
+  declined(xid: number): void {
+    this.#waiting.delete(xid);
+  }
+
+  /** Returns whether the subscriptions were still waiting. `revoke` takes all, so that holds for all or for none. */
+  published({ xid, others }: Published): boolean {
+    if (others !== undefined) for (const one of others) this.#waiting.delete(one);
     return this.#waiting.delete(xid);
   }
 
   revoke(text: string): void {
+    if (!this.#hasSubscribed) return;
+    this.#hasSubscribed = false;
     const xids = [...this.#waiting];
     this.#waiting.clear();
-    for (const xid of xids) {
-      this.#connection.toCore({ type: "unsubscribe", xid });
+    this.#connection.toCore({ type: "unsubscribe", xid: 0, isForAll: true });
+    for (const xid of xids)
       this.#connection.toClient({ type: "declined", xid, code: "BUSY", outcomeUnknown: false, text });
-    }
   }
 }

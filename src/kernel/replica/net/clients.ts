@@ -295,10 +295,10 @@ class Client implements Endpoint, Sink<ServerMessage> {
       const status = readableStatus(message.status, this.#guard?.scope);
       return this.send(this.#clients.completed({ ...message, status }), STATUS_BYTES);
     }
-    if (message.type === "declined") this.#subscriptions.answered(message.xid);
+    if (message.type === "declined") this.#subscriptions.declined(message.xid);
     if (message.type === "published") {
       this.#revokeIfExpired();
-      if (!this.#subscriptions.answered(message.xid)) return;
+      if (!this.#subscriptions.published(message)) return;
     }
     const isResult = message.type === "reply" || message.type === "answer" || message.type === "published";
     const bytes = isResult ? message.body.length : 0;
@@ -367,9 +367,9 @@ class Client implements Endpoint, Sink<ServerMessage> {
     const bytes = bodyBytesOf(message);
     if (bytes > maxBodyBytes)
       return { code: "INVALID", text: `the call has ${bytes} bytes, and the limit is ${maxBodyBytes} (maxBodyBytes)` };
-    return (isRead(message) || message.type === "askStatus" || message.type === "ping") && !this.#hasCapacity(0)
-      ? TOO_MUCH_UNREAD
-      : undefined;
+    const { type } = message;
+    const asks = isRead(message) || type === "resume" || type === "askStatus" || type === "ping";
+    return asks && !this.#hasCapacity(0) ? TOO_MUCH_UNREAD : undefined;
   }
 
   /**
@@ -385,6 +385,8 @@ class Client implements Endpoint, Sink<ServerMessage> {
 
   #refuse(of: ClientMessage | Reply | Answer | Published, refusal: Refusal): void {
     this.#options.refused?.(refusal.code);
+    if (of.type === "published")
+      for (const xid of of.others ?? []) this.send({ type: "declined", xid, outcomeUnknown: false, ...refusal });
     if (of.type !== "request" && of.type !== "reply")
       return this.send({ type: "declined", xid: of.xid, outcomeUnknown: false, ...refusal });
     const { session, number } = of;

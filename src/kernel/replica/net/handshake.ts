@@ -73,6 +73,7 @@ export function welcome(own: LocalNode, hello: Hello): Welcome {
     maxBodyBytes: own.options.maxBodyBytes,
     driftPercent: own.options.driftPercent,
     authentication: undefined,
+    ...(hello.role === "client" && { keepsSubscriptions: true }),
   };
 }
 

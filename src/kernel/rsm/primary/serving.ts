@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { ClientMessage, Query, Request, Subscribe } from "../../protocol/client-messages.ts";
+import type { ClientMessage, Query, Request, Resume, Subscribe } from "../../protocol/client-messages.ts";
 import { type EntryFields, makeEntry } from "../../protocol/codec/entry-codec.ts";
 import { encodeUpgrade } from "../../protocol/codec/upgrade-body.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
@@ -21,7 +21,8 @@ import type { ClockPoll } from "../calendar/clock-poll.ts";
 import type { Uses } from "../components.ts";
 import { Confirmation, type KeptAlive, type Read } from "../reads/confirmation.ts";
 import { answerQuery } from "../reads/queries.ts";
-import { type Subscriber, Subscriptions } from "../reads/subscriptions.ts";
+import type { Subscriber } from "../reads/subscribers.ts";
+import { Subscriptions } from "../reads/subscriptions.ts";
 import type { StateExports } from "../snapshots/exports.ts";
 import type { Session } from "../state/sessions.ts";
 import type { AppliedEntry } from "../state/state.ts";
@@ -45,6 +46,7 @@ const EXPIRED = new Uint8Array([1]);
 const NOT_ACCEPTING: Refusal = { code: "BUSY", text: "the primary is not accepting requests at the moment" };
 const SESSION_ENDING: Refusal = { code: "BUSY", text: "the session is ending" };
 const AWAITS_UPGRADE: Refusal = { code: "BUSY", text: UPGRADING };
+const NOT_KEPT: Refusal = { code: "INVALID", text: "the subscription is no longer kept" };
 const UNCOMMITTED = "not committed yet";
 
 /** A client message that waits for its answer. */
@@ -177,7 +179,10 @@ export class Serving {
   /** Handles every message other than a command, or returns why it is refused. */
   #admit(client: number, message: Exclude<ServedMessage, Request>, now: number): Refusal | undefined {
     const { xid } = message;
-    if (message.type === "unsubscribe") return void this.#subscriptions.withdraw(client, xid);
+    if (message.type === "unsubscribe")
+      return void (message.isForAll
+        ? this.#subscriptions.clientGone(client)
+        : this.#subscriptions.withdraw(client, xid));
     if (message.type === "end" && this.#hasEnded(message.session))
       return void this.#node.output.answer(client, { type: "ended", xid });
     if (message.type === "keepAlive" && this.#inherited?.has(message.session) === true)
@@ -197,6 +202,8 @@ export class Serving {
         return this.#backlogRefusal(client, 0) ?? this.#onExport(client, xid);
       case "subscribe":
         return this.#onSubscribe(client, message);
+      case "resume":
+        return this.#backlogRefusal(client, 0) ?? this.#onResume(client, message);
       case "ping":
         return this.#onPing(client, xid);
     }
@@ -341,6 +348,14 @@ export class Serving {
     return undefined;
   }
 
+  /** It is confirmed like a new subscription, so the next result includes every write that has finished by now. */
+  #onResume(client: number, message: Resume): Refusal | undefined {
+    const subscriber = this.#subscriptions.resume(client, message);
+    if (subscriber === undefined) return NOT_KEPT;
+    this.#confirmation.add({ kind: "query", client, xid: message.xid, body: EMPTY, subscriber });
+    return undefined;
+  }
+
   #onPing(client: number, xid: number): undefined {
     const { output, state } = this.#node;
     const unchanged = this.#subscriptions.unchanged(client);
@@ -452,7 +467,7 @@ export class Serving {
         break;
       case "upgrade":
         this.#leadership.upgrade.executed();
-        this.#subscriptions.upgraded();
+        this.#declineAll(this.#subscriptions.upgraded());
         break;
     }
     for (const notice of applied.notices) this.#notify(notice);

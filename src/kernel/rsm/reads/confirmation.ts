@@ -16,7 +16,7 @@ import {
 import type { Uses } from "../components.ts";
 import { FairQueue } from "./fair-queue.ts";
 import { type PendingQuery, ReadBacklog } from "./queries.ts";
-import type { Subscriber } from "./subscriptions.ts";
+import type { Subscriber } from "./subscribers.ts";
 
 type Dependencies = Uses<"log" | "state">;
 

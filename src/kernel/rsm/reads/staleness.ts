@@ -1,10 +1,12 @@
 /**
- * Decides which subscribed queries must run again (docs/internals/messages.md#subscriptions). A query whose names have
- * changed runs at once. Queries that only may have changed run together in a pass, and the pause between passes grows
- * with their cost.
+ * Decides which subscribed queries must run again, and when (docs/internals/live-queries.md). A query whose names have
+ * changed runs at once, and one whose reads were written runs in the next round. Queries that only may have changed run
+ * in the next pass. The pauses between rounds and between passes grow with their cost.
  * @module
  */
 import type { NamePattern } from "../../protocol/access.ts";
+import type { ReadIndex } from "../../protocol/machine.ts";
+import { Queue } from "../../util/queue.ts";
 import type { ReplicatedState } from "../state/state.ts";
 import { NameIndex } from "./name-index.ts";
 
@@ -17,81 +19,155 @@ export const TIME_STEP_MS = 250;
  */
 const PAUSE_MS_PER_RUN = 0.2;
 const PAUSE_MS_PER_BYTE = 1 / 4096;
-const MAX_PAUSE_MS = 1000;
+const MAX_PASS_PAUSE_MS = 1000;
+const MAX_ROUND_PAUSE_MS = 250;
 /**
  * Idle time of up to this long is credited against the pause, so that a burst of writes does not delay a few queries.
  */
 const CREDIT_MS = 20;
 
-export interface Tracked {
+/** Only `Staleness` changes these fields. */
+export interface Tracking {
+  /** The last log index at which its result is known to have been right; -1 before its first run. */
+  validAt: number;
+  /** What would show that its result has changed. With `none`, the result is already in doubt. */
+  basis: "none" | "names" | "reads";
+  /** When it runs after a write to what it has read. */
+  lane: "rounds" | "passes";
+  isDue: boolean;
+}
+
+export interface Tracked extends Tracking {
   readonly machine: string;
   /** The names that the query reads. Empty if it may read any. */
   readonly names: readonly NamePattern[];
-  /** The last log index at which its result is known to have been right; -1 before its first run. */
-  validAt: number;
+}
+
+/** Queries that run together, after a pause. */
+class Lane<Query> {
+  readonly waiting: Set<Query> = new Set();
+  nextTime: number = Number.NEGATIVE_INFINITY;
+  readonly #maxPauseMs: number;
+
+  constructor(maxPauseMs: number) {
+    this.#maxPauseMs = maxPauseMs;
+  }
+
+  delay(ms: number, now: number): void {
+    this.nextTime = Math.min(now + this.#maxPauseMs, Math.max(this.nextTime, now - CREDIT_MS) + ms);
+  }
 }
 
 /** The subscribed queries of one machine. */
 class MachineQueries<Query> {
   readonly all: Set<Query> = new Set();
+  readonly index: ReadIndex<Query> | undefined;
+  /** These three hold the queries whose basis is `names`. */
+  readonly byNames: Set<Query> = new Set();
   readonly unnamed: Set<Query> = new Set();
   readonly named: NameIndex<Query> = new NameIndex();
+  readonly rounds: Lane<Query> = new Lane(MAX_ROUND_PAUSE_MS);
+  readonly passes: Lane<Query> = new Lane(MAX_PASS_PAUSE_MS);
   /** Log indexes: of the last change, of the last change whose names are unknown, and of the last pass. */
   changedAt = 0;
   anyNameChangedAt = 0;
   passedAt = 0;
-  nextPassTime: number = Number.NEGATIVE_INFINITY;
+
+  constructor(index: ReadIndex<Query> | undefined) {
+    this.index = index;
+  }
+
+  get needsPass(): boolean {
+    return this.passes.waiting.size > 0 || (this.byNames.size > 0 && this.changedAt > this.passedAt);
+  }
 }
 
 export class Staleness<Query extends Tracked> {
   readonly #state: ReplicatedState;
+  readonly #maxReadBytes: number;
   readonly #machines: Map<string, MachineQueries<Query>> = new Map();
-  /** The queries to run, oldest first. */
-  readonly #due: Set<Query> = new Set();
+  /** The queries to run, oldest first, among some that are no longer due. */
+  readonly #due: Queue<Query> = new Queue();
+  #dueCount = 0;
   readonly #readingTime: Set<Query> = new Set();
   /** The changes through this log index are accounted for. */
   #scanned = 0;
   #nextTimeStep: number = Number.NEGATIVE_INFINITY;
+  #readBytes = 0;
 
-  constructor(state: ReplicatedState) {
+  /** `maxReadBytes` is the memory for all read sets. */
+  constructor(state: ReplicatedState, maxReadBytes: number) {
     this.#state = state;
+    this.#maxReadBytes = maxReadBytes;
   }
 
   get hasDue(): boolean {
-    return this.#due.size > 0;
+    return this.#dueCount > 0;
+  }
+
+  /** An estimate of the memory of all read sets. */
+  get readBytes(): number {
+    return this.#readBytes;
   }
 
   add(query: Query): void {
-    const queries = this.#machines.getOrInsertComputed(query.machine, () => new MachineQueries());
-    queries.all.add(query);
-    if (query.names.length === 0) queries.unnamed.add(query);
-    for (const pattern of query.names) queries.named.add(pattern, query);
-    this.#due.add(query);
+    const indexed = (name: string): MachineQueries<Query> => new MachineQueries(this.#state.machine.readIndex(name));
+    this.#machines.getOrInsertComputed(query.machine, indexed).all.add(query);
   }
 
   remove(query: Query): void {
     const queries = this.#machines.get(query.machine)!;
+    this.shelve(query);
     queries.all.delete(query);
-    queries.unnamed.delete(query);
-    for (const pattern of query.names) queries.named.remove(pattern, query);
-    if (queries.all.size === 0) this.#machines.delete(query.machine);
-    this.#due.delete(query);
+    if (queries.index !== undefined) {
+      this.#readBytes -= queries.index.bytes;
+      queries.index.delete(query);
+      this.#readBytes += queries.index.bytes;
+    }
+    if (queries.all.size > 0) return;
+    queries.index?.close();
+    this.#machines.delete(query.machine);
+  }
+
+  /** Stops scheduling a query until its next `request`. */
+  shelve(query: Query): void {
+    this.#rebase(this.#machines.get(query.machine)!, query, "none");
     this.#readingTime.delete(query);
   }
 
   /** Whether the query's last result is right for the state at the last `scan`. */
   isCurrent(query: Query): boolean {
+    if (query.isDue || query.basis !== "names") return !query.isDue && query.basis === "reads";
     const { changedAt, anyNameChangedAt } = this.#machines.get(query.machine)!;
-    return !this.#due.has(query) && query.validAt >= (query.names.length === 0 ? changedAt : anyNameChangedAt);
+    return query.validAt >= (query.names.length === 0 ? changedAt : anyNameChangedAt);
   }
 
   readsTime(query: Query): boolean {
     return this.#readingTime.has(query);
   }
 
-  readonly invalidate = (query: Query): void => {
+  /** A subscriber needs a run. One that has an earlier result `mayWait`, or busy subscribers would escape the pauses. */
+  request(query: Query, mayWait: boolean): void {
+    const queries = this.#machines.get(query.machine)!;
+    if (!mayWait || query.basis !== "none" || queries.index?.hasTables !== true) this.#invalidate(query);
+    else if (!query.isDue) queries[query.lane].waiting.add(query);
+  }
+
+  readonly #invalidate = (query: Query): void => {
+    if (query.isDue) return;
     if (this.isCurrent(query)) query.validAt = Math.max(query.validAt, this.#scanned);
-    this.#due.add(query);
+    query.isDue = true;
+    this.#dueCount++;
+    this.#due.push(query);
+  };
+
+  readonly #readsWritten = (query: Query): void => {
+    if (query.basis !== "reads") return;
+    if (!query.isDue) {
+      query.validAt = Math.max(query.validAt, this.#scanned);
+      this.#machines.get(query.machine)![query.lane].waiting.add(query);
+    }
+    query.basis = "none";
   };
 
   /** Accounts for the entries that were executed since the last call. */
@@ -99,61 +175,104 @@ export class Staleness<Query extends Tracked> {
     const applied = this.#state.applied.seqno;
     if (this.#scanned === applied) return;
     for (const [machine, queries] of this.#machines) {
+      queries.index?.collect(this.#readsWritten);
+      if (queries.byNames.size === 0) continue;
       const names = this.#state.machine.changedNames(machine, this.#scanned);
       if (names?.length === 0) continue;
       queries.changedAt = applied;
       if (names === undefined) queries.anyNameChangedAt = applied;
-      else for (const name of names) queries.named.match(name, this.invalidate);
+      else for (const name of names) queries.named.match(name, this.#invalidate);
     }
     this.#scanned = applied;
   }
 
   /** An upgrade can change the result of any query. */
   upgraded(): void {
-    for (const { all } of this.#machines.values()) all.forEach(this.invalidate);
+    for (const { all } of this.#machines.values()) all.forEach(this.#invalidate);
   }
 
-  /** When `schedule` next has a pass to start. */
-  get nextPassTime(): number {
+  /** When `schedule` next has something to start. */
+  get nextTime(): number {
     let time = this.#readingTime.size > 0 ? this.#nextTimeStep : Number.POSITIVE_INFINITY;
-    for (const queries of this.#machines.values()) {
-      if (queries.changedAt > queries.passedAt) time = Math.min(time, queries.nextPassTime);
+    for (const { rounds, passes, needsPass } of this.#machines.values()) {
+      if (rounds.waiting.size > 0) time = Math.min(time, rounds.nextTime);
+      if (needsPass) time = Math.min(time, passes.nextTime);
     }
     return time;
   }
 
-  /** Starts the passes whose time has come. */
+  /** Starts the rounds and passes whose time has come. */
   schedule(now: number): void {
     if (this.#readingTime.size > 0 && now >= this.#nextTimeStep) {
       this.#nextTimeStep = now + Math.max(TIME_STEP_MS, this.#readingTime.size * PAUSE_MS_PER_RUN);
-      this.#readingTime.forEach(this.invalidate);
+      this.#readingTime.forEach(this.#invalidate);
     }
     for (const queries of this.#machines.values()) {
-      if (queries.changedAt <= queries.passedAt || now < queries.nextPassTime) continue;
-      const suspects = queries.anyNameChangedAt > queries.passedAt ? queries.all : queries.unnamed;
-      for (const query of suspects) if (!this.isCurrent(query)) this.#due.add(query);
+      if (queries.rounds.waiting.size > 0 && now >= queries.rounds.nextTime) this.#start(queries.rounds);
+      if (!queries.needsPass || now < queries.passes.nextTime) continue;
+      this.#start(queries.passes);
+      const suspects = queries.anyNameChangedAt > queries.passedAt ? queries.byNames : queries.unnamed;
+      for (const query of suspects) if (!this.isCurrent(query)) this.#invalidate(query);
       queries.passedAt = queries.changedAt;
     }
   }
 
-  takeDue(): Query | undefined {
-    for (const query of this.#due) {
-      this.#due.delete(query);
-      return query;
-    }
-    return undefined;
+  #start({ waiting }: Lane<Query>): void {
+    waiting.forEach(this.#invalidate);
+    waiting.clear();
   }
 
-  ran(query: Query, hasReadTime: boolean): void {
+  /** The oldest query that is due. It stays so until `ran`, `shelve` or `remove`, one of which must follow. */
+  takeDue(): Query {
+    for (;;) {
+      const query = this.#due.shift()!;
+      if (query.isDue) return query;
+    }
+  }
+
+  /** Runs a query of this machine, and notes what it reads for `ran`. */
+  record<Result>(machine: string, run: () => Result): Result {
+    const { index } = this.#machines.get(machine)!;
+    return index === undefined ? run() : index.record(run);
+  }
+
+  /** `wastedBytes` is the size of the result if it is the same as before. The machine's next pass then waits longer. */
+  ran(query: Query, hasReadTime: boolean, wastedBytes: number | undefined, now: number): void {
+    const queries = this.#machines.get(query.machine)!;
+    const { index, passes } = queries;
+    const before = index?.bytes ?? 0;
+    const extent = index?.keep(query, this.#maxReadBytes - this.#readBytes) ?? "nothing";
+    this.#readBytes += (index?.bytes ?? 0) - before;
+    // A run for a new subscriber or for the clock says nothing about how well writes predict a change.
+    if (extent === "whole") query.lane = "passes";
+    else if (query.basis === "none") query.lane = wastedBytes === undefined ? "rounds" : "passes";
+    if (wastedBytes !== undefined) passes.delay(PAUSE_MS_PER_RUN + wastedBytes * PAUSE_MS_PER_BYTE, now);
+    this.#rebase(queries, query, extent === "nothing" ? "names" : "reads");
     query.validAt = this.#scanned;
     if (hasReadTime) this.#readingTime.add(query);
     else this.#readingTime.delete(query);
   }
 
-  /** A run gave the same result as before: the machine's next pass waits longer. */
-  wasted({ machine }: Query, bytes: number, now: number): void {
-    const queries = this.#machines.get(machine)!;
-    const from = Math.max(queries.nextPassTime, now - CREDIT_MS);
-    queries.nextPassTime = Math.min(now + MAX_PAUSE_MS, from + PAUSE_MS_PER_RUN + bytes * PAUSE_MS_PER_BYTE);
+  /** Lengthens the pause after a query's new result. Only queries with read sets pause for that. */
+  charge(query: Query, ms: number, now: number): void {
+    if (query.basis === "reads") this.#machines.get(query.machine)![query.lane].delay(ms, now);
+  }
+
+  /** Also takes the query out of every queue. */
+  #rebase(queries: MachineQueries<Query>, query: Query, basis: Tracking["basis"]): void {
+    if (query.isDue && --this.#dueCount === 0) while (this.#due.size > 0) this.#due.shift();
+    query.isDue = false;
+    queries.rounds.waiting.delete(query);
+    queries.passes.waiting.delete(query);
+    if (basis === "names" && query.basis !== "names") {
+      queries.byNames.add(query);
+      if (query.names.length === 0) queries.unnamed.add(query);
+      for (const pattern of query.names) queries.named.add(pattern, query);
+    } else if (basis !== "names" && query.basis === "names") {
+      queries.byNames.delete(query);
+      queries.unnamed.delete(query);
+      for (const pattern of query.names) queries.named.remove(pattern, query);
+    }
+    query.basis = basis;
   }
 }

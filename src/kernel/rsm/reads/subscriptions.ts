@@ -1,35 +1,38 @@
 /**
  * Subscriptions are queries that the primary holds back until their result differs from the one that the client has
- * (docs/internals/messages.md#subscriptions). Each is answered once, and the client subscribes again when it is ready,
- * so nothing queues up behind a slow reader. Nothing is written to the log.
+ * (docs/internals/messages.md#subscriptions). The client asks for each result when it is ready, so nothing queues up
+ * behind a slow reader. Nothing is written to the log.
  * @module
  */
-import type { NamePattern, ReadScope } from "../../protocol/access.ts";
-import { calleeOf } from "../../protocol/calls.ts";
-import type { Subscribe } from "../../protocol/client-messages.ts";
+import type { Resume, Subscribe } from "../../protocol/client-messages.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
-import type { Exception, Gauge } from "../../protocol/machine.ts";
-import { CORE_DEFAULTS } from "../../protocol/options.ts";
+import type { Asker, Exception, Gauge } from "../../protocol/machine.ts";
 import type { Uses } from "../components.ts";
 import { FairQueue } from "./fair-queue.ts";
-import { Staleness, TIME_STEP_MS, type Tracked } from "./staleness.ts";
+import { type Group as AnyGroup, Groups, RECENT_MS, type Result, type Sharing } from "./groups.ts";
+import { Staleness, TIME_STEP_MS } from "./staleness.ts";
+import { type Subscriber, Subscribers } from "./subscribers.ts";
 
 type Dependencies = Uses<"state" | "slowQueries">;
+type Group = AnyGroup<Subscriber>;
+
+/** The memory for all read sets: this much for each subscription that the node allows, and no less than the minimum. */
+const READ_BYTES_PER_SUBSCRIPTION = 768;
+const MIN_READ_BYTES = 1024 * 1024;
 
 /**
- * A result is cached this long for subscribers that arrive later. All cached results together stay within
- * `MAX_RECENT_BYTES`.
+ * What new results add to the pause before the next round, which leaves the node's time to the writers. Each is a few
+ * times the cost of that work. A connection counts once in a round, because its results share a frame.
  */
-const RECENT_MS = 1000;
-const MAX_RECENT_BYTES = 8 * 1024 * 1024;
-/** An estimate of the memory of a group, apart from its query and result. */
-const GROUP_BYTES = 1024;
+const PAUSE_MS: Readonly<Record<"run" | "connection" | "subscriber" | "byte", number>> = {
+  run: 0.04,
+  connection: 0.08,
+  subscriber: 0.008,
+  byte: 1 / 32_768,
+};
 
-/**
- * A subscription leaves the table with each result, and is then sent again. Only such returning subscriptions may
- * exceed the limit, by this factor, so that new ones cannot displace them.
- */
-const RESERVE = 1.25;
+/** The most subscribers that one message answers. */
+const MAX_SHARERS = 256;
 
 /**
  * Pings are the only cost of idle subscribers. With many connections they are spaced to about 400 a second in total.
@@ -37,39 +40,10 @@ const RESERVE = 1.25;
 const PING_INTERVAL_MS_PER_CLIENT = 2.5;
 const MAX_PING_INTERVAL_MS = 2500;
 
-export interface Subscriber {
-  readonly client: number;
-  readonly xid: number;
-  readonly known: string;
-  readonly body: Uint8Array;
-  readonly scope: ReadScope | undefined;
-  readonly subject: string | undefined;
-  /** Set while the subscriber is in this group's `unchecked` or `held`. */
-  group: Group | undefined;
-}
-
-interface Result {
-  readonly body: Uint8Array;
-  readonly thrown: Exception | undefined;
-}
-
-/** The subscribers of one query with the same rights and subject. It exists while it has subscribers or a recent result. */
-interface Group extends Tracked {
-  readonly key: string;
-  readonly body: Uint8Array;
-  readonly scope: ReadScope | undefined;
-  readonly subject: string | undefined;
-  /** Subscribers that wait for the next run. The group is due while there are any. */
-  readonly unchecked: Set<Subscriber>;
-  /** Subscribers whose `known` is `fingerprint`. */
-  readonly held: Set<Subscriber>;
-  fingerprint: string;
-  ranAtTime: number;
-}
-
+/** One result for some subscribers of one connection. */
 interface Delivery {
   readonly client: number;
-  readonly subscriber: Subscriber;
+  readonly subscribers: Subscriber[];
   readonly result: Result;
   readonly at: number;
   readonly unchangedAt: number;
@@ -77,255 +51,255 @@ interface Delivery {
 
 export class Subscriptions {
   readonly #node: Dependencies;
+  readonly #subscribers: Subscribers;
   readonly #staleness: Staleness<Group>;
-  /** Every subscriber from its arrival to its answer, by client and xid. */
-  readonly #byClient: Map<number, Map<number, Subscriber>> = new Map();
-  readonly #groups: Map<string, Group> = new Map();
-  /** Oldest first. */
-  readonly #recent: Map<Group, Result> = new Map();
+  readonly #groups: Groups<Subscriber>;
   readonly #deliveries: FairQueue<Delivery> = new FairQueue();
-  readonly #limit: number;
-  #size = 0;
-  #bytes = 0;
-  #recentBytes = 0;
+  /** The connections that have got a new result since all work was last done. */
+  readonly #charged: Set<number> = new Set();
+  #nextSweepTime: number = Number.NEGATIVE_INFINITY;
 
   constructor(node: Dependencies) {
     this.#node = node;
-    this.#limit = node.options.maxSubscriptions ?? CORE_DEFAULTS.maxSubscriptions!;
-    this.#staleness = new Staleness(node.state);
+    this.#subscribers = new Subscribers(node.options);
+    const maxReadBytes = Math.max(MIN_READ_BYTES, this.#subscribers.limit * READ_BYTES_PER_SUBSCRIPTION);
+    this.#staleness = new Staleness(node.state, maxReadBytes);
+    this.#groups = new Groups(node.state, this.#staleness);
   }
 
   get gauge(): Gauge {
-    return { name: "subscriptions", value: this.#size, limit: this.#limit };
+    return this.#subscribers.gauge;
+  }
+
+  /** An estimate of the memory of all read sets. */
+  get readBytes(): number {
+    return this.#staleness.readBytes;
   }
 
   get pingIntervalMs(): number {
-    return Math.min(Math.floor(this.#byClient.size * PING_INTERVAL_MS_PER_CLIENT), MAX_PING_INTERVAL_MS);
+    return Math.min(Math.floor(this.#subscribers.clientCount * PING_INTERVAL_MS_PER_CLIENT), MAX_PING_INTERVAL_MS);
   }
 
   /** When `advance` has work, even if nothing happens until then. */
   get dueAt(): number {
-    return this.#groups.size === 0 ? Number.POSITIVE_INFINITY : this.#staleness.nextPassTime;
+    return this.#groups.isEmpty ? Number.POSITIVE_INFINITY : this.#staleness.nextTime;
   }
 
   /** Why there is no capacity for the subscription, or `undefined`. */
-  refusal({ known, body }: Subscribe): string | undefined {
-    const { maxPendingBytes } = this.#node.options;
-    const share = known === "" ? 1 : RESERVE;
-    if (this.#size >= this.#limit * share)
-      return `the cluster has reached its limit of ${this.#limit} subscriptions; end unused watches and live queries, or raise maxSubscriptions (--max-subscriptions)`;
-    if (this.#bytes + body.length > maxPendingBytes * share)
-      return `the inputs of all subscriptions have reached ${maxPendingBytes} bytes; end unused watches and live queries, or raise maxPendingBytes`;
-    return undefined;
+  refusal(message: Subscribe): string | undefined {
+    return this.#subscribers.refusal(message);
   }
 
   /** Registers a subscriber. It takes part once it is `confirmed`. */
-  add(client: number, { xid, known, body, scope, subject }: Subscribe): Subscriber {
-    this.withdraw(client, xid);
-    // A copy, because the body is a view that would keep its whole frame alive.
-    const subscriber: Subscriber = { client, xid, known, body: new Uint8Array(body), scope, subject, group: undefined };
-    this.#byClient.getOrInsertComputed(client, () => new Map()).set(xid, subscriber);
-    this.#size++;
-    this.#bytes += body.length;
-    return subscriber;
+  add(client: number, message: Subscribe): Subscriber {
+    this.withdraw(client, message.xid);
+    return this.#subscribers.add(client, message);
+  }
+
+  /** Like `add`, for a subscriber that was kept after its last result. `undefined` if there is none. */
+  resume(client: number, message: Resume): Subscriber | undefined {
+    this.withdraw(client, message.xid);
+    return this.#subscribers.resume(client, message);
   }
 
   /** The state now includes everything that was committed when the subscriber arrived. */
   confirmed(subscriber: Subscriber, now: number): void {
-    if (!this.#has(subscriber)) return;
+    if (subscriber.state !== "confirming") return;
     this.#staleness.scan();
-    const group = this.#groupOf(subscriber);
-    const isOld = this.#staleness.readsTime(group) && now - group.ranAtTime >= TIME_STEP_MS;
-    const isCurrent = this.#staleness.isCurrent(group) && !isOld;
-    const result = this.#recent.get(group);
-    if (isCurrent && subscriber.known === group.fingerprint) join(subscriber, group, group.held);
-    else if (isCurrent && result !== undefined) this.#deliver(subscriber, result, 0);
+    const group =
+      subscriber.group?.isDropped === false ? subscriber.group : this.#groups.of(subscriber.body, subscriber);
+    subscriber.group = group;
+    subscriber.unchangedAt = 0;
+    const isOld = now - group.ranAtTime >= TIME_STEP_MS && this.#staleness.readsTime(group);
+    const isCurrent = !isOld && this.#staleness.isCurrent(group);
+    if (isCurrent && subscriber.known === group.fingerprint) join(subscriber, group, "held");
+    else if (isCurrent && group.result !== undefined) this.#deliver(group, [subscriber], now);
     else {
-      join(subscriber, group, group.unchecked);
-      this.#staleness.invalidate(group);
+      join(subscriber, group, "unchecked");
+      this.#staleness.request(group, subscriber.known !== "");
     }
   }
 
   /** Does one slice of work. `timeOf` gives the replicated time at which queries run. */
   advance(now: number, timeOf: (now: number) => number): void {
-    if (this.#groups.size === 0 && this.#deliveries.size === 0) return;
+    if (this.#groups.isEmpty && this.#subscribers.clientCount === 0 && this.#deliveries.size === 0) return;
+    if (now >= this.#nextSweepTime) {
+      this.#nextSweepTime = now + RECENT_MS / 2;
+      this.#groups.forgetOldResults(now);
+      this.#subscribers.dropKept(now);
+    }
+    this.#groups.trimCache();
     this.#staleness.scan();
     this.#staleness.schedule(now);
-    this.#forgetOldResults(now);
     // Results leave before more are computed, so few are in memory at a time.
     this.#node.scheduler.runHandlers("subscriptions", this.#hasWork, () => {
       const delivery = this.#deliveries.shift();
-      return delivery === undefined ? this.#run(this.#staleness.takeDue()!, now, timeOf(now)) : this.#send(delivery);
+      return delivery === undefined
+        ? this.#run(this.#staleness.takeDue(), now, timeOf(now))
+        : this.#send(delivery, now);
     });
+    if (this.#charged.size > 0 && !this.#hasWork()) this.#charged.clear();
   }
 
-  upgraded(): void {
+  /**
+   * Removes the subscribers with limited rights, because the new version may need others. Returns those that wait for
+   * an answer, and so must be told to subscribe again.
+   */
+  upgraded(): readonly Subscriber[] {
     this.#staleness.upgraded();
+    return this.#removeAll(this.#subscribers.all().filter(({ scope }) => scope !== undefined));
   }
 
   /** The client's subscriptions whose known result is right for the present state. */
   unchanged(client: number): number[] {
     this.#staleness.scan();
     const xids: number[] = [];
-    for (const { xid, group } of this.#byClient.get(client)?.values() ?? []) {
-      if (group !== undefined && this.#staleness.isCurrent(group)) xids.push(xid);
-    }
+    for (const { xid, state, group } of this.#subscribers.of(client))
+      if (state === "held" && this.#staleness.isCurrent(group!)) xids.push(xid);
     return xids;
   }
 
   withdraw(client: number, xid: number): void {
-    const subscriber = this.#byClient.get(client)?.get(xid);
+    const subscriber = this.#subscribers.get(client, xid);
     if (subscriber !== undefined) this.remove(subscriber);
   }
 
+  /** Removes all subscribers of a client. */
   clientGone(client: number): void {
-    for (const subscriber of this.#byClient.get(client)?.values() ?? []) this.remove(subscriber);
+    for (const subscriber of this.#subscribers.of(client)) this.remove(subscriber);
     this.#deliveries.remove(client);
   }
 
-  /** Removes and returns every subscriber. */
+  /** Removes every subscriber, and returns those that wait for an answer. */
   cancel(): readonly Subscriber[] {
-    const all = [...this.#byClient.values()].flatMap((subscribers) => [...subscribers.values()]);
-    for (const subscriber of all) this.remove(subscriber);
+    const waiting = this.#removeAll(this.#subscribers.all());
     this.#deliveries.clear();
-    this.#forgetOldResults(Number.POSITIVE_INFINITY);
-    return all;
+    this.#groups.forgetOldResults(Number.POSITIVE_INFINITY);
+    return waiting;
   }
 
   /** Returns `false` if the subscriber was already answered or withdrawn. */
   remove(subscriber: Subscriber): boolean {
-    if (!this.#has(subscriber)) return false;
-    const { client, xid, body, group } = subscriber;
-    const subscribers = this.#byClient.get(client)!;
-    subscribers.delete(xid);
-    if (subscribers.size === 0) this.#byClient.delete(client);
-    this.#size--;
-    this.#bytes -= body.length;
-    if (group === undefined) return true;
-    group.unchecked.delete(subscriber);
-    group.held.delete(subscriber);
-    this.#dropIfUnused(group);
-    return true;
+    const { state, group } = subscriber;
+    if (state === "gone") return false;
+    this.#subscribers.delete(subscriber);
+    if (state === "held" || state === "unchecked") this.#groups.leave(group!, subscriber);
+    return state !== "kept";
+  }
+
+  #removeAll(subscribers: readonly Subscriber[]): readonly Subscriber[] {
+    return subscribers.filter((subscriber) => this.remove(subscriber));
   }
 
   readonly #hasWork = (): boolean => this.#deliveries.size > 0 || this.#staleness.hasDue;
 
-  #has(subscriber: Subscriber): boolean {
-    return this.#byClient.get(subscriber.client)?.get(subscriber.xid) === subscriber;
-  }
-
-  #groupOf({ body, scope, subject }: Subscriber): Group {
-    // Bytes that are not a call belong to no machine. Their result is an error.
-    const machine = calleeOf(body)?.machine ?? "";
-    // The exact bytes, rights and subject, never a hash: a collision would show one caller's result to another.
-    const key = `${JSON.stringify([scope?.(machine), subject])}${textOf(body)}`;
-    const found = this.#groups.get(key);
-    if (found !== undefined) return found;
-    const { needs, reads } = this.#node.state.machine.access("query", body);
-    const needed = needs.includes("admin") ? [] : (needs as readonly NamePattern[]);
-    const names = reads?.map((name) => ({ name, isPrefix: false })) ?? needed;
-    const subscribers = { unchecked: new Set<Subscriber>(), held: new Set<Subscriber>() };
-    const group: Group = {
-      key,
-      machine,
-      names,
-      body,
-      scope,
-      subject,
-      ...subscribers,
-      fingerprint: "",
-      validAt: -1,
-      ranAtTime: 0,
-    };
-    this.#groups.set(key, group);
-    this.#staleness.add(group);
-    return group;
-  }
-
   /** Runs a group's query, and returns the bytes of query and result. */
-  #run(group: Group, now: number, time: number): number {
-    this.#forgetResult(group);
-    if (this.#dropIfUnused(group)) return 0;
+  #run(due: Group, now: number, time: number): number {
+    if (due.members.size === 0) {
+      this.#staleness.shelve(due);
+      return 0;
+    }
+    const { family, scope, subject } = due;
     let thrown: Exception | undefined;
     let hasReadTime = false;
+    let needs = "nothing" as Sharing;
     const onThrown = (exception: Exception): void => void (thrown = exception);
     const onTimeRead = (): void => void (hasReadTime = true);
-    const body = this.#node.slowQueries.run(group.body, time, group, onThrown, onTimeRead);
-    const result: Result = { body, thrown };
+    const onCallerRead: Asker["onCallerRead"] = (part) => {
+      needs = part === "subject" || needs === "caller" ? "caller" : "rights";
+    };
+    const body = this.#staleness.record(due.machine, () =>
+      this.#node.slowQueries.run(family.body, time, { scope, subject, onCallerRead }, onThrown, onTimeRead),
+    );
+    // A run that has read nothing of its caller shows that no caller's would. One that has read only the rights says
+    // nothing about callers with other rights, whose runs may go on to read the subject.
+    const fits = needs === family.sharing || (needs === "rights" && family.sharing === "caller");
+    const group = fits ? due : this.#regroup(due, needs);
     const fingerprint = fingerprintOf(body);
-    if (fingerprint === group.fingerprint) this.#staleness.wasted(group, body.length, now);
-    else {
-      for (const subscriber of group.held) this.#deliver(subscriber, result, group.validAt);
-      group.held.clear();
-    }
-    for (const subscriber of group.unchecked) {
-      if (subscriber.known === fingerprint) group.held.add(subscriber);
-      else this.#deliver(subscriber, result, 0);
-    }
-    group.unchecked.clear();
+    const isSame = fingerprint === group.fingerprint;
+    const answered = isSame && !group.hasUnchecked ? [] : this.#takeBehind(group, fingerprint);
+    this.#staleness.ran(group, hasReadTime, isSame ? body.length : undefined, now);
+    if (!isSame && group.fingerprint !== "") this.#staleness.charge(group, PAUSE_MS.run, now);
     group.fingerprint = fingerprint;
-    group.ranAtTime = now;
-    this.#staleness.ran(group, hasReadTime);
-    this.#recent.set(group, result);
-    this.#recentBytes += bytesOf(group, result);
-    return group.body.length + body.length;
+    this.#groups.cache(group, { body, thrown }, now);
+    this.#deliver(group, answered, now);
+    return family.body.length + body.length;
   }
 
-  #deliver(subscriber: Subscriber, result: Result, unchangedAt: number): void {
-    subscriber.group = undefined;
-    this.#deliveries.push({
-      client: subscriber.client,
-      subscriber,
-      result,
-      at: this.#node.state.appliedSeqno,
-      unchangedAt,
-    });
+  /** Returns the group for which the run of `ran` holds. The other new groups run for themselves. */
+  #regroup(ran: Group, sharing: Sharing): Group {
+    const { group: own, members } = this.#groups.regroup(ran, sharing);
+    for (const subscriber of members) {
+      if (subscriber.state === "held") subscriber.unchangedAt = subscriber.group!.validAt;
+      const group = this.#groups.inFamily(own.family, subscriber);
+      join(subscriber, group, "unchecked");
+      if (group !== own) this.#staleness.request(group, subscriber.known !== "");
+    }
+    return own;
   }
 
-  #send({ client, subscriber, result, at, unchangedAt }: Delivery): number {
-    if (!this.remove(subscriber)) return 0;
+  /** Takes the members that lack the new result out of their group. */
+  #takeBehind(group: Group, fingerprint: string): Subscriber[] {
+    const { members, validAt } = group;
+    const behind: Subscriber[] = [];
+    for (const subscriber of members) {
+      if (subscriber.known === fingerprint) subscriber.state = "held";
+      else {
+        if (subscriber.state === "held") subscriber.unchangedAt = validAt;
+        behind.push(subscriber);
+      }
+    }
+    if (behind.length === members.size) members.clear();
+    else for (const subscriber of behind) members.delete(subscriber);
+    group.hasUnchecked = false;
+    return behind;
+  }
+
+  /** Queues the group's cached result. The kept subscribers of a connection share one message. */
+  #deliver(group: Group, subscribers: readonly Subscriber[], now: number): void {
+    const result = group.result!;
+    const at = this.#node.state.appliedSeqno;
+    const shared = subscribers.length > 1 ? new Map<number, Delivery>() : undefined;
+    let pauseMs = 0;
+    for (const subscriber of subscribers) {
+      const { client, keeps, unchangedAt, known } = subscriber;
+      subscriber.state = "answering";
+      let costMs = PAUSE_MS.subscriber;
+      const joined = keeps ? shared?.get(client) : undefined;
+      if (joined !== undefined && joined.subscribers.length < MAX_SHARERS) joined.subscribers.push(subscriber);
+      else {
+        const delivery = { client, subscribers: [subscriber], result, at, unchangedAt: keeps ? 0 : unchangedAt };
+        this.#deliveries.push(delivery);
+        if (keeps) shared?.set(client, delivery);
+        costMs += result.body.length * PAUSE_MS.byte + (this.#charged.has(client) ? 0 : PAUSE_MS.connection);
+        this.#charged.add(client);
+      }
+      if (known !== "") pauseMs += costMs;
+    }
+    this.#staleness.charge(group, pauseMs, now);
+  }
+
+  #send({ client, subscribers, result, at, unchangedAt }: Delivery, now: number): number {
+    const xids: number[] = [];
+    for (const subscriber of subscribers) {
+      if (subscriber.state !== "answering") continue;
+      xids.push(subscriber.xid);
+      if (subscriber.keeps) this.#subscribers.keep(subscriber, now);
+      else this.#subscribers.delete(subscriber);
+    }
+    const xid = xids.shift();
+    if (xid === undefined) return 0;
     const { output } = this.#node;
+    const others = xids.length > 0 ? xids : undefined;
     if (result.thrown !== undefined) output.answer(client, { type: "thrown", ...result.thrown });
-    output.answer(client, { type: "published", xid: subscriber.xid, at, unchangedAt, body: result.body });
+    output.answer(client, { type: "published", xid, at, unchangedAt, body: result.body, others });
     return result.body.length;
   }
-
-  #forgetOldResults(now: number): void {
-    for (const group of this.#recent.keys()) {
-      if (now - group.ranAtTime < RECENT_MS && this.#recentBytes <= MAX_RECENT_BYTES) return;
-      this.#forgetResult(group);
-      this.#dropIfUnused(group);
-    }
-  }
-
-  #forgetResult(group: Group): void {
-    const result = this.#recent.get(group);
-    if (result !== undefined) this.#recentBytes -= bytesOf(group, result);
-    this.#recent.delete(group);
-  }
-
-  #dropIfUnused(group: Group): boolean {
-    if (group.held.size > 0 || group.unchecked.size > 0 || this.#recent.has(group)) return false;
-    this.#groups.delete(group.key);
-    this.#staleness.remove(group);
-    return true;
-  }
 }
 
-function join(subscriber: Subscriber, group: Group, list: Set<Subscriber>): void {
+function join(subscriber: Subscriber, group: Group, state: "held" | "unchecked"): void {
   subscriber.group = group;
-  list.add(subscriber);
-}
-
-function bytesOf(group: Group, result: Result): number {
-  return GROUP_BYTES + group.body.length + group.key.length + result.body.length;
-}
-
-/** One character for each byte. */
-function textOf(bytes: Uint8Array): string {
-  let text = "";
-  // A spread would iterate, which takes several times as long.
-  for (let at = 0; at < bytes.length; at += 4096)
-    text += Reflect.apply(String.fromCharCode, undefined, bytes.length <= 4096 ? bytes : bytes.subarray(at, at + 4096));
-  return text;
+  subscriber.state = state;
+  group.members.add(subscriber);
+  group.hasUnchecked ||= state === "unchecked";
 }

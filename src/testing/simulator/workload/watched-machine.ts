@@ -78,6 +78,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     },
     dryRunMigration: () => own.dryRunMigration(),
     draftIndexes: (to) => own.draftIndexes(to),
+    readIndex: (machine) => own.readIndex(machine),
     access: (kind, body) => own.access(kind, body),
     refusal: (command) => own.refusal(command),
     canWait: (command) => own.canWait(command),
@@ -113,9 +114,9 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
       return step("apply", session, context, () => nameOf("command", command), take);
     },
 
-    query(query, now, asker, _onThrown, _onTimeRead, calendarOffset, guessedOffset) {
+    query(query, now, asker, _onThrown, onTimeRead, calendarOffset, guessedOffset) {
       const ask = (machine: ReplicatedMachine): Uint8Array =>
-        machine.query(query, now, asker, undefined, undefined, calendarOffset, guessedOffset);
+        machine.query(query, now, asker, undefined, onTimeRead, calendarOffset, guessedOffset);
       const what = (): string => nameOf("query", query);
       const before = all.mayEncode ? all.encoded(instance) : undefined;
       const reply = all.run(what, () => ask(own));

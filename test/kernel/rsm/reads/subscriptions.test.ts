@@ -18,6 +18,7 @@ function primary(options = {}) {
       return Uint8Array.of(self.value);
     },
     access: () => ({ needs: [{ name: "a", isPrefix: true }] }),
+    readIndex: () => undefined,
     changedNames: () => {
       self.scans++;
       return self.changed;

@@ -1,0 +1,164 @@
+/**
+ * The live queries that have read one table or index, by what they have read (docs/internals/live-queries.md#read-sets).
+ * A write that overlaps a read reports the query and removes that read. So the writes between two runs of a query cost
+ * no more than its reads, however many they are.
+ * @module
+ */
+import { type KeyRange, KeyRanges, type RangeNode } from "./key-ranges.ts";
+import { compareKeys, type Key, type KeyPart, kindOfKey } from "./table-keys.ts";
+import type { RowsWatcher } from "./table-rows.ts";
+
+/** One thing that a run has read. A `key` is in `low`, and is no array. */
+export interface Read<Query> extends KeyRange {
+  readonly table: TableReaders<Query>;
+  readonly kind: "key" | "range" | "size" | "all";
+  /** An end of the range that does not belong to it. */
+  except: Key | undefined;
+  /** These are set while the read is in the table's ranges. */
+  query: Query | undefined;
+  node: RangeNode<Read<Query>> | undefined;
+}
+
+/** What the tables of one machine share. */
+export interface ReadersOwner<Query> {
+  /** The reads of the query that is running; `undefined` while none is. */
+  readonly recording: Read<Query>[] | undefined;
+  /** The queries whose reads have been written. */
+  readonly stale: Set<Query>;
+}
+
+/** A run that has made so many reads counts as reading all of each table that it goes on to read. */
+const MAX_READS = 1024;
+
+export class TableReaders<Query> implements RowsWatcher {
+  readonly #owner: ReadersOwner<Query>;
+  readonly #ofKey: Map<KeyPart, Set<Query>> = new Map();
+  readonly #ofRange: KeyRanges<Read<Query>> = new KeyRanges();
+  readonly #ofSize: Set<Query> = new Set();
+  readonly #ofAll: Set<Query> = new Set();
+  /** The types of the keys that were read. A row with a key of another type would make those reads throw. */
+  readonly #keyTypes: Set<string> = new Set();
+  /** What the open transaction has written. */
+  #written: Key[] | "all" = [];
+  #size: number;
+  /** The last recording that has read this table whole, and so needs no other read of it. */
+  #wholeIn: Read<Query>[] | undefined;
+
+  constructor(owner: ReadersOwner<Query>, size: number) {
+    this.#owner = owner;
+    this.#size = size;
+  }
+
+  usedKeyType(type: string): void {
+    if (this.#owner.recording !== undefined) this.#keyTypes.add(type);
+  }
+
+  readKey(key: Key): void {
+    if (this.#owner.recording === undefined) return;
+    if (typeof key !== "object") return void this.#record("key", key, undefined);
+    const own = key.slice();
+    this.#record("range", own, own);
+  }
+
+  readRange(low: Key | undefined, high: Key | undefined, except: Key | undefined): KeyRange | undefined {
+    const read = this.#record("range", low, high);
+    if (read !== undefined) read.except = except;
+    return read;
+  }
+
+  readSize(): void {
+    this.#record("size", undefined, undefined);
+  }
+
+  readAll(): void {
+    this.#record("all", undefined, undefined);
+  }
+
+  #record(kind: Read<Query>["kind"], low: Key | undefined, high: Key | undefined): Read<Query> | undefined {
+    const { recording } = this.#owner;
+    if (recording === undefined || recording === this.#wholeIn) return undefined;
+    if (kind === "all" || recording.length >= MAX_READS) {
+      this.#wholeIn = recording;
+      recording.push(this.wholeRead());
+      return undefined;
+    }
+    const read: Read<Query> = { table: this, kind, low, high, except: undefined, query: undefined, node: undefined };
+    recording.push(read);
+    return read;
+  }
+
+  wholeRead(): Read<Query> {
+    const none = undefined;
+    return { table: this, kind: "all", low: none, high: none, except: none, query: none, node: none };
+  }
+
+  wrote(key: Key): void {
+    if (this.#written !== "all") this.#written.push(key);
+  }
+
+  cleared(): void {
+    this.#written = "all";
+  }
+
+  committed(size: number): void {
+    const written = this.#written;
+    if (written !== "all" && written.length === 0) return;
+    this.#written = [];
+    if (size !== this.#size) this.#report(this.#ofSize);
+    this.#size = size;
+    if (written === "all") return this.reportAll();
+    this.#report(this.#ofAll);
+    for (const key of written) this.#reportReadersOf(key);
+  }
+
+  rolledBack(): void {
+    this.#written = [];
+  }
+
+  reportAll(): void {
+    for (const queries of [this.#ofSize, this.#ofAll, ...this.#ofKey.values()]) this.#report(queries);
+    this.#ofKey.clear();
+    this.#keyTypes.clear();
+    for (const read of this.#ofRange.containing()) this.#reportRange(read);
+  }
+
+  #reportReadersOf(key: Key): void {
+    if (this.#keyTypes.size > (this.#keyTypes.has(kindOfKey(key)) ? 1 : 0)) return this.reportAll();
+    if (typeof key !== "object") this.#report(this.#ofKey.get(key));
+    for (const read of this.#ofRange.containing(key))
+      if (read.except === undefined || compareKeys(read.except, key) !== 0) this.#reportRange(read);
+  }
+
+  #report(queries: Set<Query> | undefined): void {
+    if (queries === undefined || queries.size === 0) return;
+    for (const query of queries) this.#owner.stale.add(query);
+    queries.clear();
+  }
+
+  #reportRange(read: Read<Query>): void {
+    this.#owner.stale.add(read.query!);
+    this.remove(read, read.query!);
+  }
+
+  add(read: Read<Query>, query: Query): void {
+    if (read.kind === "key") this.#ofKey.getOrInsertComputed(read.low as KeyPart, () => new Set()).add(query);
+    else if (read.kind !== "range") (read.kind === "size" ? this.#ofSize : this.#ofAll).add(query);
+    else {
+      read.query = query;
+      read.node = this.#ofRange.add(read, read);
+    }
+  }
+
+  /** A write may have removed the read already. Call `prune` afterwards. */
+  remove(read: Read<Query>, query: Query): void {
+    if (read.kind === "key") this.#ofKey.get(read.low as KeyPart)?.delete(query);
+    else if (read.kind !== "range") (read.kind === "size" ? this.#ofSize : this.#ofAll).delete(query);
+    else if (read.node !== undefined) this.#ofRange.remove(read.node);
+    read.node = undefined;
+  }
+
+  /** Apart from `remove`, because most runs read the same keys again, and a large `Map` is slow to put a key back. */
+  prune({ kind, low }: Read<Query>): void {
+    if (kind === "key" && this.#ofKey.get(low as KeyPart)?.size === 0) this.#ofKey.delete(low as KeyPart);
+  }
+}

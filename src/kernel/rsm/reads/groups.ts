@@ -1,0 +1,187 @@
+/**
+ * Sorts subscribers into the groups that share a run (docs/internals/live-queries.md#sharing), and caches each group's
+ * last result for a moment.
+ * @module
+ */
+import type { NamePattern } from "../../protocol/access.ts";
+import { calleeOf } from "../../protocol/calls.ts";
+import type { Asker, Exception } from "../../protocol/machine.ts";
+import type { ReplicatedState } from "../state/state.ts";
+import type { Staleness, Tracked } from "./staleness.ts";
+
+/**
+ * A result is cached this long for subscribers that arrive later. All cached results together stay within
+ * `MAX_RECENT_BYTES`.
+ */
+export const RECENT_MS = 1000;
+const MAX_RECENT_BYTES = 8 * 1024 * 1024;
+/** An estimate of the memory of a group, apart from its query and result. */
+const GROUP_BYTES = 1024;
+
+/** What two callers must have in common to share a run. `caller` is the rights and the subject. */
+export type Sharing = "nothing" | "rights" | "caller";
+
+export type Caller = Pick<Asker, "scope" | "subject">;
+
+export interface Result {
+  readonly body: Uint8Array;
+  readonly thrown: Exception | undefined;
+}
+
+/** The groups of one query with one input. It exists while it has any. */
+interface Family<Member> extends Pick<Tracked, "machine" | "names"> {
+  readonly text: string;
+  readonly body: Uint8Array;
+  readonly sharing: Sharing;
+  readonly groups: Map<string, Group<Member>>;
+}
+
+/**
+ * The subscribers that share a run. It exists while it has any, or a cached result. Its query runs for the caller who
+ * came first, and no subscriber gets a result that depends on more of that caller than the family's `sharing`.
+ */
+export interface Group<Member> extends Tracked, Caller {
+  readonly family: Family<Member>;
+  readonly key: string;
+  readonly members: Set<Member>;
+  /** Whether a member may lack the last result. */
+  hasUnchecked: boolean;
+  fingerprint: string;
+  result: Result | undefined;
+  ranAtTime: number;
+  isDropped: boolean;
+}
+
+export class Groups<Member> {
+  readonly #state: ReplicatedState;
+  readonly #staleness: Staleness<Group<Member>>;
+  /** By the exact bytes of the query. Keys are never hashes: a collision would show one caller's result to another. */
+  readonly #families: Map<string, Family<Member>> = new Map();
+  readonly #cached: Set<Group<Member>> = new Set();
+  #cachedBytes = 0;
+
+  constructor(state: ReplicatedState, staleness: Staleness<Group<Member>>) {
+    this.#state = state;
+    this.#staleness = staleness;
+  }
+
+  get isEmpty(): boolean {
+    return this.#families.size === 0;
+  }
+
+  /** A new group must get a member or a result at once. */
+  of(body: Uint8Array, caller: Caller): Group<Member> {
+    const family = this.#families.getOrInsertComputed(textOf(body), (text) => this.#newFamily(text, body));
+    return this.inFamily(family, caller);
+  }
+
+  inFamily(family: Family<Member>, { scope, subject }: Caller): Group<Member> {
+    const { machine, names, sharing, groups } = family;
+    const key =
+      sharing === "nothing" ? "" : JSON.stringify([scope?.(machine), sharing === "caller" ? subject : undefined]);
+    const found = groups.get(key);
+    if (found !== undefined) return found;
+    const group: Group<Member> = {
+      machine,
+      names,
+      validAt: -1,
+      basis: "none",
+      lane: "rounds",
+      isDue: false,
+      family,
+      key,
+      scope,
+      subject,
+      members: new Set(),
+      hasUnchecked: false,
+      fingerprint: "",
+      result: undefined,
+      ranAtTime: 0,
+      isDropped: false,
+    };
+    groups.set(key, group);
+    this.#staleness.add(group);
+    return group;
+  }
+
+  /**
+   * Replaces all groups of a query, after a run has shown that they must share otherwise. Returns the new group of that
+   * run's caller, and the members of the old groups, which are now in none.
+   */
+  regroup(ran: Group<Member>, sharing: Sharing): { group: Group<Member>; members: readonly Member[] } {
+    const family: Family<Member> = { ...ran.family, sharing, groups: new Map() };
+    const group = this.inFamily(family, ran);
+    const old = [...ran.family.groups.values()];
+    const members = old.flatMap((one) => [...one.members]);
+    for (const one of old) {
+      one.members.clear();
+      this.#forget(one);
+    }
+    this.#families.set(family.text, family);
+    return { group, members };
+  }
+
+  leave(group: Group<Member>, member: Member): void {
+    group.members.delete(member);
+    this.#dropIfUnused(group);
+  }
+
+  cache(group: Group<Member>, result: Result, now: number): void {
+    this.#cachedBytes -= bytesOf(group);
+    group.result = result;
+    group.ranAtTime = now;
+    this.#cachedBytes += bytesOf(group);
+    this.#cached.add(group);
+  }
+
+  /** Frees an eighth of the cache if it is full, so that this is seldom needed. */
+  trimCache(): void {
+    if (this.#cachedBytes <= MAX_RECENT_BYTES) return;
+    for (const group of this.#cached) {
+      if (this.#cachedBytes <= (MAX_RECENT_BYTES * 7) / 8) return;
+      this.#forget(group);
+    }
+  }
+
+  forgetOldResults(now: number): void {
+    for (const group of this.#cached) if (now - group.ranAtTime >= RECENT_MS) this.#forget(group);
+  }
+
+  #forget(group: Group<Member>): void {
+    this.#cachedBytes -= bytesOf(group);
+    group.result = undefined;
+    this.#cached.delete(group);
+    this.#dropIfUnused(group);
+  }
+
+  #dropIfUnused(group: Group<Member>): void {
+    if (group.members.size > 0 || group.result !== undefined) return;
+    const { family } = group;
+    group.isDropped = true;
+    family.groups.delete(group.key);
+    if (family.groups.size === 0) this.#families.delete(family.text);
+    this.#staleness.remove(group);
+  }
+
+  #newFamily(text: string, body: Uint8Array): Family<Member> {
+    // Bytes that are not a call belong to no machine. Their result is an error.
+    const machine = calleeOf(body)?.machine ?? "";
+    const { needs, reads } = this.#state.machine.access("query", body);
+    const needed = needs.includes("admin") ? [] : (needs as readonly NamePattern[]);
+    const names = reads?.map((name) => ({ name, isPrefix: false })) ?? needed;
+    return { machine, names, text, body, sharing: "nothing", groups: new Map() };
+  }
+}
+
+function bytesOf({ family, key, result }: Group<unknown>): number {
+  return result === undefined ? 0 : GROUP_BYTES + 2 * family.body.length + key.length + result.body.length;
+}
+
+/** One character for each byte. */
+function textOf(bytes: Uint8Array): string {
+  let text = "";
+  // A spread would iterate, which takes several times as long.
+  for (let at = 0; at < bytes.length; at += 4096)
+    text += Reflect.apply(String.fromCharCode, undefined, bytes.length <= 4096 ? bytes : bytes.subarray(at, at + 4096));
+  return text;
+}

@@ -1,0 +1,148 @@
+/**
+ * The subscribers of a primary by client and xid, and the limits on them.
+ * @module
+ */
+import type { Resume, Subscribe } from "../../protocol/client-messages.ts";
+import type { Gauge } from "../../protocol/machine.ts";
+import { CORE_DEFAULTS, type CoreOptions } from "../../protocol/options.ts";
+import { type Caller, type Group, RECENT_MS } from "./groups.ts";
+
+/**
+ * A subscription does not count between a result and the client's request for the next. Only such returning
+ * subscriptions may exceed the limit, by this factor, so that new ones cannot displace them.
+ */
+const RESERVE = 1.25;
+
+export interface Subscriber extends Caller {
+  readonly client: number;
+  xid: number;
+  readonly body: Uint8Array;
+  readonly keeps: boolean;
+  /** The fingerprint of the result that the client has. */
+  known: string;
+  /**
+   * An `unchecked` or `held` subscriber is a member of its group, and a `held` one has the group's last result. A `kept`
+   * one has been answered, and waits for a `resume`.
+   */
+  state: "confirming" | "unchecked" | "held" | "answering" | "kept" | "gone";
+  /** Its last group, which may have been dropped. */
+  group: Group<Subscriber> | undefined;
+  /** The last log index at which it is known to have had the right result in an earlier group, or 0. */
+  unchangedAt: number;
+  keptAt: number;
+}
+
+export class Subscribers {
+  readonly limit: number;
+  readonly #options: CoreOptions;
+  readonly #byClient: Map<number, Map<number, Subscriber>> = new Map();
+  /** These count the kept subscribers too. */
+  #size = 0;
+  #bytes = 0;
+  #keptCount = 0;
+
+  constructor(options: CoreOptions) {
+    this.#options = options;
+    this.limit = options.maxSubscriptions ?? CORE_DEFAULTS.maxSubscriptions!;
+  }
+
+  get gauge(): Gauge {
+    return { name: "subscriptions", value: this.#size - this.#keptCount, limit: this.limit };
+  }
+
+  get clientCount(): number {
+    return this.#byClient.size;
+  }
+
+  /** Why there is no capacity for the subscription, or `undefined`. Kept subscribers give way. */
+  refusal(message: Subscribe): string | undefined {
+    if (this.#refusal(message) === undefined) return undefined;
+    this.dropKept(Number.POSITIVE_INFINITY);
+    return this.#refusal(message);
+  }
+
+  #refusal({ known, body }: Subscribe): string | undefined {
+    const { maxPendingBytes } = this.#options;
+    const share = known === "" ? 1 : RESERVE;
+    if (this.#size >= this.limit * share)
+      return `the cluster has reached its limit of ${this.limit} subscriptions; end unused watches and live queries, or raise maxSubscriptions (--max-subscriptions)`;
+    if (this.#bytes + body.length > maxPendingBytes * share)
+      return `the inputs of all subscriptions have reached ${maxPendingBytes} bytes; end unused watches and live queries, or raise maxPendingBytes`;
+    return undefined;
+  }
+
+  get(client: number, xid: number): Subscriber | undefined {
+    return this.#byClient.get(client)?.get(xid);
+  }
+
+  of(client: number): Iterable<Subscriber> {
+    return this.#byClient.get(client)?.values() ?? [];
+  }
+
+  all(): readonly Subscriber[] {
+    return [...this.#byClient.values()].flatMap((subscribers) => [...subscribers.values()]);
+  }
+
+  /** The xid must not be in use. */
+  add(client: number, { xid, known, body, scope, subject, keeps = false }: Subscribe): Subscriber {
+    const subscriber: Subscriber = {
+      client,
+      xid,
+      // A copy, because the body is a view that would keep its whole frame alive.
+      body: new Uint8Array(body),
+      scope,
+      subject,
+      keeps,
+      known,
+      state: "confirming",
+      group: undefined,
+      unchangedAt: 0,
+      keptAt: 0,
+    };
+    this.#byClient.getOrInsertComputed(client, () => new Map()).set(xid, subscriber);
+    this.#size++;
+    this.#bytes += body.length;
+    return subscriber;
+  }
+
+  keep(subscriber: Subscriber, now: number): void {
+    subscriber.state = "kept";
+    subscriber.keptAt = Math.floor(now);
+    this.#keptCount++;
+  }
+
+  /** The new xid must not be in use. `undefined` if no such subscriber is kept. */
+  resume(client: number, { xid, known, kept }: Resume): Subscriber | undefined {
+    const subscribers = this.#byClient.get(client);
+    const subscriber = subscribers?.get(kept);
+    if (subscriber?.state !== "kept") return undefined;
+    subscribers!.delete(kept);
+    subscribers!.set(xid, subscriber);
+    subscriber.xid = xid;
+    subscriber.known = known;
+    subscriber.state = "confirming";
+    this.#keptCount--;
+    return subscriber;
+  }
+
+  /** A client may abandon an iterator without a word, so a subscriber is kept only for a moment. */
+  dropKept(now: number): void {
+    for (const subscribers of this.#byClient.values()) {
+      if (this.#keptCount === 0) return;
+      for (const one of subscribers.values())
+        if (one.state === "kept" && now - one.keptAt >= RECENT_MS) this.delete(one);
+    }
+  }
+
+  /** The subscriber must be in no group's members. */
+  delete(subscriber: Subscriber): void {
+    const { client, xid, body, state } = subscriber;
+    const subscribers = this.#byClient.get(client)!;
+    subscribers.delete(xid);
+    if (subscribers.size === 0) this.#byClient.delete(client);
+    this.#size--;
+    this.#bytes -= body.length;
+    if (state === "kept") this.#keptCount--;
+    subscriber.state = "gone";
+  }
+}
