@@ -12,6 +12,8 @@ const HEAP_MB = 32;
 const QUOTA_BYTES = (HEAP_MB / 4) * 2 ** 20;
 /** The program's code, which would be a negligible part of a real node's heap. */
 const CODE_MB = 16;
+/** The engine reserves 16 further slots when such an array first grows, which belongs to no undo. */
+const TINY_ARRAYS = /^(lists|near|far)/;
 
 for (const level of [6, 7, 8])
   test(`every step can read and change all of a state that fills the quota, at feature level ${level}`, () => {
@@ -22,7 +24,7 @@ for (const level of [6, 7, 8])
       const { kind, reading, changing } = JSON.parse(line);
       const shares = `${kind} take ${reading.toFixed(2)} times their count, and ${changing.toFixed(2)} while they change`;
       console.log(shares);
-      assert.ok(reading <= 1.25 && changing <= 3.1, shares);
+      assert.ok(reading <= 1.25 && changing <= (TINY_ARRAYS.test(kind) ? 3.1 : 2.1), shares);
     }
   });
 
