@@ -15,11 +15,13 @@
 import { webSocketDialer } from "../../transports/websocket/dialer.ts";
 import {
   type ClientMembers,
+  connectByName,
   connectClient,
   type MachineClient,
   type MachineClientOptions,
   type MachinesClient,
 } from "../kernel/client/connect.ts";
+import type { NamedMachine } from "../kernel/client/named-machine.ts";
 import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../kernel/client/options.ts";
 import type { AnyMachine } from "../kernel/machine/definition.ts";
 import { refuseUnknown } from "../kernel/protocol/option-checks.ts";
@@ -40,6 +42,9 @@ export interface ConnectOptions<Of extends AnyMachine> extends ClusterConnection
   /** The machine definition that the replicas run. */
   readonly machine: Of;
 }
+
+/** Options of `connect` for a machine of which the program imports only the type. */
+export interface ConnectByNameOptions<Of extends AnyMachine> extends ClusterConnection, NamedMachine<Of> {}
 
 /** Options of `connect` for several machines. Each becomes a property of the client, under its name. */
 export interface ConnectManyOptions<Of extends readonly AnyMachine[]> extends ClusterConnection {
@@ -65,12 +70,24 @@ const optionNames: readonly string[] = ["cluster", "machine", "machines", "trans
  * why the nodes refuse it: `Unauthorized`, `WrongMachine`, `WrongCluster` or `WrongProtocol`
  */
 export function connect<Of extends AnyMachine>(options: ConnectOptions<Of>): Promise<MachineClient<Of>>;
+/**
+ * Connects with only the type of a machine, so that its handlers and schemas stay out of a page. The nodes check the
+ * input.
+ *
+ * @example
+ * ```ts
+ * const client = await connect<typeof stock>({ cluster, machine: "stock", queries: ["count"] });
+ * ```
+ */
+export function connect<Of extends AnyMachine>(options: ConnectByNameOptions<Of>): Promise<MachineClient<Of>>;
 /** Connects a client for several machines, which are called by name: `client.stock.add(…)`. */
 export function connect<const Of extends readonly AnyMachine[]>(
   options: ConnectManyOptions<Of>,
 ): Promise<MachinesClient<Of>>;
 export async function connect(options: ClusterConnection): Promise<ClientMembers> {
-  refuseUnknown(options, optionNames, "connect");
+  const { machine } = Object(options);
+  const isByName = typeof machine === "string";
+  refuseUnknown(options, isByName ? [...optionNames, "version", "queries"] : optionNames, "connect");
   const complete = {
     ...options,
     transport: options.transport ?? webSocketDialer(),
@@ -78,7 +95,9 @@ export async function connect(options: ClusterConnection): Promise<ClientMembers
     services: CLIENT_SERVICES,
     warn,
   };
-  return connectClient(complete as MachineClientOptions<AnyMachine>);
+  return isByName
+    ? connectByName({ ...complete, machine })
+    : connectClient(complete as MachineClientOptions<AnyMachine>);
 }
 
 export { type CheckedController, checkedController } from "../kernel/client/checked-signal.ts";
@@ -102,6 +121,7 @@ export type {
   SessionChange,
 } from "../kernel/client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../kernel/client/options.ts";
+export type { QueryStore, StoreOptions, StoreSnapshot } from "../kernel/client/store.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../kernel/protocol/errors.ts";
 export type {
   Closed,

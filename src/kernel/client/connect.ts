@@ -6,6 +6,7 @@
 import { isMachine } from "../machine/define.ts";
 import type { AnyCommand, AnyMachine, AnyQuery, InputOf, NoticeOf, OutputOf } from "../machine/definition.ts";
 import { checkInput } from "../machine/input.ts";
+import { RESERVED_NAMES } from "../machine/names.ts";
 import type { Signature } from "../machine/signature.ts";
 import type { Environment } from "../protocol/environment.ts";
 import { invalidOption, refuseUnknown, shownValue } from "../protocol/option-checks.ts";
@@ -18,6 +19,7 @@ import type { CallOptions, ClientCore, CommandOptions, LiveOptions, QueryOptions
 import { connectCore } from "./core.ts";
 import { closeAfterWrites } from "./last-writes.ts";
 import { liveQuery } from "./live.ts";
+import { signatureOfName, UNCHECKED } from "./named-machine.ts";
 import {
   type ClientTuning,
   type ClusterAddresses,
@@ -26,6 +28,7 @@ import {
   TUNING_NAMES,
 } from "./options.ts";
 import type { ClientService } from "./service.ts";
+import { type QueryStore, type StoreOptions, storesOf } from "./store.ts";
 
 /** The method for one command or query. Its input is optional if the schema allows `undefined`. */
 export type Caller<Input, Options, Output> = undefined extends Input
@@ -48,6 +51,19 @@ export type QueryCaller<Of extends AnyQuery> = Caller<InputOf<Of>, QueryOptions,
    * ```
    */
   readonly live: LiveCaller<InputOf<Of>, OutputOf<Of>>;
+  /**
+   * The query's live result as a store for a page's view. Equal inputs and options give the same store, so a component
+   * may call this each time that it renders. The input is optional if the schema allows `undefined`.
+   *
+   * @example
+   * ```ts
+   * const { subscribe, getSnapshot } = client.count.store("bolt");
+   * const { value, error, isLive } = useSyncExternalStore(subscribe, getSnapshot);
+   * ```
+   */
+  readonly store: undefined extends InputOf<Of>
+    ? (input?: InputOf<Of>, options?: StoreOptions) => QueryStore<OutputOf<Of>>
+    : (input: InputOf<Of>, options?: StoreOptions) => QueryStore<OutputOf<Of>>;
 };
 
 /** The `live` method of a query. Its input is optional if the schema allows `undefined`. */
@@ -158,6 +174,35 @@ export async function connectClient(
 }
 
 /**
+ * Connects a client of a machine that it knows only by name.
+ * @throws {ViewstampError} as `connectClient` does
+ */
+export async function connectByName(
+  options: TypedClientOptions & { readonly machine: string; readonly version?: unknown; readonly queries?: unknown },
+): Promise<ClientMembers> {
+  const { machine: name, version, queries, ...rest } = options;
+  if (Object(rest).machines !== undefined) throw invalidOption("machine", "a client takes either machine or machines");
+  const machine = signatureOfName(name, version, queries);
+  const core = await connectCore({ ...rest, machines: [machine] });
+  return withAnyCommand(core, machine, typedClient(core, machine));
+}
+
+/** Takes every name that the client lacks, and that a command may have, for a command. */
+function withAnyCommand(core: ClientCore, machine: Signature, client: ClientMembers): ClientMembers {
+  const commands = new Map<string, unknown>();
+  const commandNamed = (name: string): unknown =>
+    callsOf(core, { ...machine, commands: { [name]: UNCHECKED }, queries: {} })[name];
+  // The members read private fields, which a proxy lacks.
+  const get = (_: object, name: string | symbol): unknown => {
+    const isCommand = typeof name === "string" && !(name in client) && !RESERVED_NAMES.some((one) => one === name);
+    if (isCommand) return commands.getOrInsertComputed(name, commandNamed);
+    const member = Reflect.get(client, name);
+    return typeof member === "function" && !Object.hasOwn(client, name) ? member.bind(client) : member;
+  };
+  return new Proxy<ClientMembers>(client, { get });
+}
+
+/**
  * Wraps a core in an object with a method for each call. With several machines, the methods are grouped by machine
  * name. A client that shares its core has a `close` of its own.
  */
@@ -257,7 +302,13 @@ function callsOf(core: ClientCore, given: Signature): Record<string, unknown> {
     };
     calls[name] = Object.assign(ask, { live });
   }
-  return Object.assign(calls, machine.wrapCalls?.(calls as never, core as never));
+  Object.assign(calls, machine.wrapCalls?.(calls as never, core as never));
+  // After the wrapping, which may replace `live`.
+  for (const name of Object.keys(machine.queries)) {
+    const query = Object(calls[name]);
+    query.store = storesOf(core, query.live);
+  }
+  return calls;
 }
 
 /** Bad input rejects before anything is sent. */

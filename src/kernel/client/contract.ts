@@ -156,6 +156,11 @@ export interface ClientCore {
   defer?:
     | ((machine: string, command: string, input: unknown, options: CommandOptions) => Promise<unknown> | undefined)
     | undefined;
+  /**
+   * Keeps an object from being collected, where the moment of a collection must not show.
+   * @internal
+   */
+  retain?(cached: object): void;
   /** A new call rejects if this returns an error, unless its service works while the client closes. */
   refusal?: (() => Error | undefined) | undefined;
   /**

@@ -293,6 +293,7 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     const session = this.#keeper.detach(reason);
     session?.requests.failAll(refuse);
     this.#failOthers(refuse);
+    this.#subscriptions.failAll(refuse);
     return session?.at;
   }
 
@@ -322,7 +323,13 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     this.#tryAgain();
   }
 
+  /** A page that is offline reaches no login server either, so for a pull that reports outages this is one. */
   credentialFailed(error: ViewstampError): void {
+    this.#failCalls(error);
+    this.#subscriptions.failEach(({ onTrouble }) => (onTrouble === undefined ? sameError(error, false) : undefined));
+  }
+
+  credentialRefused(error: ViewstampError): void {
     this.#failAll(error);
   }
 
@@ -371,6 +378,11 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
   }
 
   #failAll(error: ViewstampError): void {
+    this.#failCalls(error);
+    this.#subscriptions.failAll(() => sameError(error, false));
+  }
+
+  #failCalls(error: ViewstampError): void {
     this.#keeper.check();
     const again = (outcomeUnknown: boolean): ViewstampError => sameError(error, outcomeUnknown);
     const session = this.#keeper.live === undefined ? this.#keeper.detach(error.message) : this.#keeper.current;
@@ -488,7 +500,6 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
 
   #failOthers(reason: (outcomeUnknown: boolean) => Error): void {
     this.#questions.failAll(reason);
-    this.#subscriptions.failAll(reason);
     this.#opening.failAll(reason);
     this.#connecting.failAll(reason);
   }

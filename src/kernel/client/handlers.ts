@@ -14,6 +14,10 @@ export class Handlers<Arguments extends unknown[]> {
     this.#environment = environment;
   }
 
+  get size(): number {
+    return this.#all.size;
+  }
+
   /** Returns a function that removes the handler. */
   add(handler: (...values: Arguments) => void): () => void {
     const key = this.#next++;

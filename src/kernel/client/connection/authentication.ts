@@ -16,8 +16,10 @@ import type { ClientLink } from "./link.ts";
 export interface AuthenticationOwner {
   /** Whatever waited for a credential can go on. */
   credentialReady(): void;
-  /** The client has no valid credential, and the attempt to get one failed. */
+  /** The client has no valid credential, and the credential function has failed. */
   credentialFailed(error: ViewstampError): void;
+  /** The client has no valid credential, and the node has refused the new one. */
+  credentialRefused(error: ViewstampError): void;
 }
 
 /** The credential function is called again if it has not returned after this long. */
@@ -53,6 +55,8 @@ export class Authentication {
   #credential: string | undefined;
   #expiresAt: number = NEVER;
   #fetchedAt = 0;
+  /** Why the last call of the credential function failed, if it did. */
+  #fetchError: ViewstampError | undefined;
   /** The connection that is in use. */
   #link: ClientLink | undefined;
   /** Failed renewals since a node last accepted a credential. */
@@ -86,7 +90,8 @@ export class Authentication {
   /** Why calls cannot be sent, if the credential function is the reason. */
   get problem(): ViewstampError | undefined {
     if (!this.#isBlocked || this.#renewal.state === "offered") return undefined;
-    return new ViewstampError("Unauthorized", "the credential function has not returned a valid credential yet");
+    const text = "the credential function has not returned a valid credential yet";
+    return this.#fetchError ?? new ViewstampError("Unauthorized", text);
   }
 
   /** Whether a node can be dialed now. If not, the owner is notified when that changes. */
@@ -190,7 +195,7 @@ export class Authentication {
     const timeoutMs = Math.min(FETCH_TIMEOUT_MS, leftMs);
     const timer = this.#environment.setTimer(timeoutMs, () => {
       const text = `the credential function did not return within ${Math.round(timeoutMs)} ms`;
-      this.#failed(new ViewstampError("Unauthorized", text), timeoutMs === FETCH_TIMEOUT_MS);
+      this.#fetchFailed(new ViewstampError("Unauthorized", text), timeoutMs === FETCH_TIMEOUT_MS);
     });
     const renewal: Renewal = { state: "fetching", timer };
     const replaces = this.#credential;
@@ -202,7 +207,7 @@ export class Authentication {
         if (isCurrent && this.#renewal.state !== "closed") this.#fetched(credential);
       },
       (error: ViewstampError) => {
-        if (this.#renewal === renewal) this.#failed(error, true);
+        if (this.#renewal === renewal) this.#fetchFailed(error, true);
       },
     );
   }
@@ -213,6 +218,7 @@ export class Authentication {
     this.#credential = credential;
     this.#expiresAt = NEVER;
     this.#fetchedAt = this.#clock.latest();
+    this.#fetchError = undefined;
     if (link?.credential === credential && !this.#isLinkExpired) this.#accepted(link);
     else if (link !== undefined) this.#offer(link);
     this.#owner.credentialReady();
@@ -236,7 +242,9 @@ export class Authentication {
     this.#credential = link.credential;
     this.#expiresAt = link.credentialExpiresAt;
     const text = `${link.url} refused the credential that the credential function returned: ${message.text}`;
-    this.#failed(new ViewstampError("Unauthorized", text), message.code === "UNAUTHORIZED");
+    this.#backOff();
+    if (message.code === "UNAUTHORIZED" && this.#isBlocked)
+      this.#owner.credentialRefused(new ViewstampError("Unauthorized", text));
   }
 
   #accepted(link: ClientLink): void {
@@ -249,12 +257,17 @@ export class Authentication {
   }
 
   /** `isFinal`: calls that wait for a credential are rejected. */
-  #failed(error: ViewstampError, isFinal: boolean): void {
+  #fetchFailed(error: ViewstampError, isFinal: boolean): void {
+    this.#fetchError = error;
+    this.#backOff();
+    if (isFinal && this.#isBlocked) this.#owner.credentialFailed(error);
+  }
+
+  #backOff(): void {
     const isExpired = this.#lacksCredential;
     const maxMs = isExpired ? MAX_BLOCKED_RETRY_MS : Math.min(MAX_RETRY_MS, this.#halfLifeMs());
     const jitter = this.#environment.random();
     this.#fetchAfter("backingOff", backoffMs(FIRST_RETRY_MS, this.#failures++, { maxMs, jitter }));
-    if (isFinal && this.#isBlocked) this.#owner.credentialFailed(error);
   }
 
   #fetchAfter(state: "scheduled" | "backingOff", ms: number): void {

@@ -176,13 +176,17 @@ export class ClientSubscriptions {
   }
 
   failAll(reason: (outcomeUnknown: boolean) => Error): void {
-    this.#failEach(() => reason(false));
+    this.failEach(() => reason(false));
     this.#timer?.cancel();
     this.#timer = undefined;
   }
 
-  #failEach(reason: (pull: Pull) => Error): void {
-    for (const waiting of [...this.#all.values()]) this.#fail(waiting, reason(waiting.pull));
+  /** A pull without a reason goes on waiting. */
+  failEach(reason: (pull: Pull) => Error | undefined): void {
+    for (const waiting of [...this.#all.values()]) {
+      const error = reason(waiting.pull);
+      if (error !== undefined) this.#fail(waiting, error);
+    }
   }
 
   #beat(): void {

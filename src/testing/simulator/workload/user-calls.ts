@@ -164,6 +164,7 @@ export class RecordingCore implements ClientCore {
   readonly #client: number;
   readonly #history: CallLog;
   readonly #closed: () => void;
+  readonly #retained: object[] = [];
 
   /** `closed` is called if the workload closes the client. */
   constructor(core: ClientCore, client: number, history: CallLog, closed: () => void) {
@@ -214,6 +215,11 @@ export class RecordingCore implements ClientCore {
     const made = this.#core.ask(machine, query, input, options);
     void this.#history.write(this.#client, machine, query, input, made);
     return made;
+  }
+
+  /** A store remembers its last result, so a replay of the seed must find the same stores. */
+  retain(cached: object): void {
+    this.#retained.push(cached);
   }
 
   /** Not recorded: a pull has no moment at which it takes effect. */

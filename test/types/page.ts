@@ -1,0 +1,65 @@
+// The types of stores, and of a client that has only its machine's type.
+import * as v from "valibot";
+import { command, defineMachine, open, query } from "viewstamp";
+import { connect, type MachineClient, type QueryStore, type StoreSnapshot } from "viewstamp/client";
+import type { kv } from "viewstamp/kv";
+import { openTest } from "viewstamp/testing";
+import { compiles, type Same, yes } from "./support.ts";
+
+const cluster = "ws://127.0.0.1:7001";
+const stock = defineMachine({
+  name: "stock",
+  version: 1,
+  init: () => new Map<string, number>(),
+  commands: { add: command(v.string(), (state, sku) => void state.set(sku, 1)) },
+  queries: {
+    count: query(v.string(), (state, sku) => state.get(sku) ?? 0),
+    skus: query(v.undefined(), (state) => [...state.keys()]),
+  },
+});
+
+declare function useSyncExternalStore<Value>(subscribe: (changed: () => void) => () => void, get: () => Value): Value;
+declare function svelteValue<Value>(store: { subscribe(run: (value: Value) => void): () => void }): Value;
+
+compiles("a store has the types of its query, and fits React and Svelte", async () => {
+  const client = await connect({ cluster, machine: stock });
+  const store = client.count.store("bolt", { subject: "ada" });
+  yes<Same<typeof store, QueryStore<number>>>();
+  const inReact = useSyncExternalStore(store.subscribe, store.getSnapshot);
+  yes<Same<typeof inReact.value, number | undefined>>();
+  const inSvelte = svelteValue(client.skus.store());
+  yes<Same<typeof inSvelte, StoreSnapshot<string[]>>>();
+  (await open({ machines: [stock] })).machines.stock.skus.store() satisfies QueryStore<string[]>;
+  (await openTest({ machines: [stock] })).machines.stock.skus.store() satisfies QueryStore<string[]>;
+  // @ts-expect-error: the input is required
+  client.count.store();
+  // @ts-expect-error: a store ends with its last listener
+  client.skus.store(undefined, { signal: new AbortController().signal });
+  // @ts-expect-error: a command has no store
+  client.add.store("bolt");
+});
+
+compiles("a client by name has the machine's calls, and needs its name and all its queries", async () => {
+  const client = await connect<typeof stock>({ cluster, machine: "stock", version: 1, queries: ["skus", "count"] });
+  yes<Same<typeof client, MachineClient<typeof stock>>>();
+  await connect<typeof stock>({ cluster, machine: "stock", queries: { count: true, skus: true } });
+  // @ts-expect-error: another name
+  await connect<typeof stock>({ cluster, machine: "stocks", queries: ["count", "skus"] });
+  // @ts-expect-error: a query is missing
+  await connect<typeof stock>({ cluster, machine: "stock", queries: ["count"] });
+  // @ts-expect-error: a query is missing
+  await connect<typeof stock>({ cluster, machine: "stock", queries: { count: true } });
+  // @ts-expect-error: a command is no query
+  await connect<typeof stock>({ cluster, machine: "stock", queries: ["count", "add"] });
+  // @ts-expect-error: the queries are required
+  await connect<typeof stock>({ cluster, machine: "stock" });
+  // @ts-expect-error: the client of a built-in machine has further methods
+  await connect<typeof kv>({ cluster, machine: "kv", queries: undefined as never });
+});
+
+compiles("a machine without queries lists none", async () => {
+  const plain = defineMachine({ name: "plain", version: 1, init: () => ({}), commands: {} });
+  await connect<typeof plain>({ cluster, machine: "plain", queries: [] });
+  // @ts-expect-error: it has no such query
+  await connect<typeof plain>({ cluster, machine: "plain", queries: ["count"] });
+});
