@@ -13,9 +13,15 @@ export const outputOf = (source) =>
 /** Deno runs the command as the entry point `./cli`. npm has `bin` for that, so its exports are only these. */
 export const libraryEntries = ({ exports: { "./cli": _, ...entries } } = readJson("deno.json")) => entries;
 
-const SOURCES = ["mod.ts", "src", "transports"];
+const SOURCES = ["mod.ts", "src", "transports", "scripts/shims"];
 /** With `--conditions` and this name, Node runs the sources of a clone. The tarball has neither. */
 const SOURCE_CONDITION = "viewstamp-source";
+
+/** What `imports` does for the build, for a bundler that takes the sources: a page gets none of a node's I/O. */
+const BROWSER_SOURCES = {
+  "./src/hosting/host/open-host.ts": "./scripts/shims/no-host.js",
+  "./transports/websocket/listener.ts": "./scripts/shims/no-listener.js",
+};
 
 /** The manifests, by file name, with their maps derived from the list of entry points. */
 export function withEntries(manifests, { hasSources = true } = {}) {
@@ -45,6 +51,7 @@ export function withEntries(manifests, { hasSources = true } = {}) {
     "package.json": {
       ...npm,
       files: [...(hasSources ? SOURCES : []), ...npm.files.filter((path) => !SOURCES.includes(path))],
+      browser: hasSources ? BROWSER_SOURCES : {},
       exports: { ...mapOf((entry) => [entry.path, targetsOf(entry)]), "./package.json": "./package.json" },
       // TypeScript's `node10` resolution, the default of `module: commonjs` before version 6, ignores `exports`.
       typesVersions: { "*": mapOf(({ path, dist }) => [path.slice(2), [`${dist}.d.cts`]], subpaths) },
