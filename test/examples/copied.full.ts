@@ -9,7 +9,7 @@ import { Project } from "../package/project.ts";
 import { root } from "../runtimes.ts";
 
 /** These examples would serve until they are stopped. */
-const FLAGS_TO_END = { playground: "--build", "live-page": "--check", agent: "--check" };
+const FLAGS_TO_END = { playground: "--build", "live-page": "--check", agent: "--check", auction: "--check" };
 const scratch = mkdtempSync(join(tmpdir(), "viewstamp-examples-"));
 const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
 const tarball = new Project().tarball();
