@@ -6,6 +6,7 @@ import { command, connect, defineMachine, issueCredential, MachineError, query, 
 import { kv } from "../../../src/entry/kv.ts";
 import { openTest } from "../../../src/entry/testing.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
+import { collectGarbage } from "../../harness/garbage.ts";
 import { SEED, sample } from "../../harness/seeds.ts";
 import { sleep, test, until } from "../../harness/virtual-time.ts";
 
@@ -133,6 +134,17 @@ test("equal inputs and options give the same store, and bad ones throw at once",
   assert.throws(() => echo.store(() => {}), hasCode("InvalidInput"));
   for (const options of [{ signal: new AbortController().signal }, { timeoutMs: -1 }, { subject: 7 }, null])
     assert.throws(() => count.store("a", options), hasCode("InvalidOptions"));
+});
+
+test("a client holds a store only while it has a listener", async () => {
+  await using app = await openTest({ machines: [stock] });
+  const { count } = app.machines.stock;
+  const [used, unused] = ["used", "unused"].map((sku) => new WeakRef(count.store(sku)));
+  used.deref().subscribe(() => {});
+  await sleep(10);
+  collectGarbage();
+  assert.is(used.deref(), count.store("used"));
+  if (!("Bun" in globalThis || "Deno" in globalThis)) assert.is(unused.deref(), undefined);
 });
 
 test("a store reports an error once, keeps its value, and tries again until its last listener leaves", async () => {
