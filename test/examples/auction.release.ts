@@ -61,7 +61,7 @@ test("two users bid through a kill of the primary, and a lot closes and is settl
   await ada.bid(TITLE, 20);
   await ada.sees("TOO_LOW");
 
-  const primary = await main.printed(/^[^]*\b(\w): is the primary/);
+  const primary = await main.printed(/^.*\b(\w): is the primary/s);
   await main.killCopy(primary);
   await ada.bid(TITLE, 40);
   await Promise.all([bob.sees("40 coins by ada"), bob.sees("bob has 100 coins"), ada.sees("ada has 60 coins")]);

@@ -275,7 +275,7 @@ export interface MachineParts<State, Notice, Previous> {
    * index is kept if its function is the very same as in `previous`.
    * @default none
    */
-  readonly indexes?: Indexes<State>;
+  readonly indexes?: Indexes<State> | undefined;
   /**
    * Returns the notices that a session has not yet acted on, according to the state. The primary sends them again
    * after a failover and when the client reconnects, so a client may receive one twice. They are sent together, so
@@ -289,7 +289,7 @@ export interface MachineParts<State, Notice, Previous> {
    * Returns the replicated time at which `tick` is due, or `undefined`. It is called after every step and must be
    * fast.
    */
-  readonly deadline?: (state: State) => number | undefined;
+  readonly deadline?: ((state: State) => number | undefined) | undefined;
   /**
    * Gives the handlers `ctx.date`. Until the nodes have first agreed on the date, calls reject with `CalendarNotReady`.
    * Changing this needs a new machine version.
@@ -305,7 +305,7 @@ export interface MachineParts<State, Notice, Previous> {
    * Like `deadline`, but returns a date. A machine may have both, and `tick` runs when either is reached. Needs
    * `calendar`.
    */
-  readonly calendarDeadline?: (state: State) => number | undefined;
+  readonly calendarDeadline?: ((state: State) => number | undefined) | undefined;
   /**
    * Called when the deadline is reached. It must advance or clear the deadline, or it is called again at once. If it
    * throws, it is retried with a back-off of up to 30 s, and `status` reports a problem.
@@ -418,19 +418,19 @@ export interface AnyMachine {
   /** Returns the empty state. */
   readonly init: () => object;
   /** The functions of each table's indexes. */
-  readonly indexes?: object;
+  readonly indexes?: object | undefined;
   /** Returns the notices that a session has not yet acted on. */
   readonly notices?: (state: never, session: SessionId) => readonly unknown[];
   /** Releases what a session holds. */
   readonly sessionEnded?: (state: never, session: SessionId, ctx: SessionEndContext) => void;
   /** Returns when `tick` is due. */
-  readonly deadline?: (state: never) => number | undefined;
+  readonly deadline?: ((state: never) => number | undefined) | undefined;
   /** Whether the handlers get `ctx.date`. */
   readonly calendar?: boolean;
   /** The queues to which it may add jobs. */
   readonly queues?: readonly string[];
   /** Returns the date at which `tick` is due. */
-  readonly calendarDeadline?: (state: never) => number | undefined;
+  readonly calendarDeadline?: ((state: never) => number | undefined) | undefined;
   /** Called when the deadline is reached. */
   readonly tick?: (state: never, ctx: StepContext) => void;
   /** Figures for monitoring. */

@@ -100,7 +100,7 @@ test("each handler sees exactly the timers that a plain list has open, with at m
     assert.is(new Set(ticks.map(({ time }) => time)).size, ticks.length);
   };
   const actions = fc.array(action, { minLength: 20, maxLength: 60 });
-  fc.assert(fc.property(actions, fc.constantFrom(0.2, 2, 8), run), { numRuns: sample(12, 40), ...WITH_ERROR });
+  return fc.assert(fc.property(actions, fc.constantFrom(0.2, 2, 8), run), { numRuns: sample(12, 40), ...WITH_ERROR });
 });
 
 /** Sends a call each millisecond, while earlier ones are in flight. */
