@@ -1,5 +1,5 @@
 // The law of large values: a value takes effect whole or not at all, whoever dies meanwhile, and leaves nothing behind.
-import { deepStrictEqual } from "node:assert";
+import { isDeepStrictEqual } from "node:util";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../../src/entry/jobs.ts";
@@ -33,11 +33,7 @@ async function checkLaw(seed: number): Promise<void> {
   const wrong: string[] = [];
   const clients: Loose[] = [];
   const check = (name: string, value: unknown) => {
-    try {
-      deepStrictEqual(value, referenceOf(`${seed} ${name}`));
-    } catch {
-      wrong.push(name);
-    }
+    if (!isDeepStrictEqual(value, referenceOf(`${seed} ${name}`))) wrong.push(name);
   };
   const made = (name: string) => referenceOf(`${seed} ${name}`);
   /** Its process dies after a few frames, unless it is `lasting`. */
