@@ -162,7 +162,12 @@ function entryOf(part: string, option: string): GivenAddress {
 
 /** An address without an id may be that of a proxy, for which `/cluster/` and `/cluster` are different paths. */
 function withFinalSlash(url: string, given: string): string {
-  return given.endsWith("/") && /^wss?:\/\/[^/]+\/.*[^/]$/.test(url) ? `${url}/` : url;
+  return given.endsWith("/") && hasFinalSlash(`${url}/`) ? `${url}/` : url;
+}
+
+/** Whether a WebSocket address has a path, and one slash at its end. */
+export function hasFinalSlash(url: string): boolean {
+  return /^wss?:\/\/[^/]+\/.*[^/]\/$/.test(url);
 }
 
 /** Removes quotes that enclose the whole text. */

@@ -13,6 +13,7 @@ import type { HelloReply, Welcome } from "../../protocol/hello.ts";
 import type { Closed, Connection, ConnectionHandler, Transport } from "../../protocol/transport.ts";
 import { isTransient } from "../retry.ts";
 import { SuspendAwareClock } from "../session/trust.ts";
+import { hasFinalSlash } from "./cluster-list.ts";
 import { firstCredential, otherCredentials } from "./credential.ts";
 import { clientHello, type Greeting, nextGreeting } from "./hello.ts";
 import { ioTimer } from "./io-timer.ts";
@@ -70,6 +71,8 @@ export class ClientLink implements ConnectionHandler {
   /** A node closes the connection whose hello it refuses, so each further greeting gets a new one. */
   #greeting: Greeting;
   #connection: Connection;
+  /** The spelling of `url` that is being dialed. */
+  #dialedUrl: string;
   /** The last renewal, with the credentials that the node has not refused. */
   #renewal: Authenticate | undefined;
   #unsent: (ClientMessage | ConnectionMessage)[] = [];
@@ -86,6 +89,7 @@ export class ClientLink implements ConnectionHandler {
 
   constructor(transport: Transport, environment: Environment, options: LinkOptions, owner: LinkOwner) {
     this.url = options.url;
+    this.#dialedUrl = options.url;
     this.dialTimeoutMs = options.dialTimeoutMs;
     this.#environment = environment;
     this.#owner = owner;
@@ -163,15 +167,21 @@ export class ClientLink implements ConnectionHandler {
   }
 
   closed(closed: Closed): void {
-    this.onClosed?.();
     const kind = closed.untrusted === true ? "untrusted" : closed.refused ? "refused" : "closed";
+    // Some proxies serve a path only with its final slash. Others, and nodes of 0.15.0, serve it only without.
+    if (kind === "closed" && !this.hasOpened && !this.#over && hasFinalSlash(this.#dialedUrl)) {
+      this.#dialedUrl = this.#dialedUrl.slice(0, -1);
+      this.#connection = this.#dial();
+      return;
+    }
+    this.onClosed?.();
     this.#end({ kind, reason: closed.reason, rejection: undefined });
   }
 
   #dial(): Connection {
     const greeting = this.#greeting;
     this.#awaitHello();
-    return this.#transport.dial(this.url, {
+    return this.#transport.dial(this.#dialedUrl, {
       dialTimeoutMs: this.dialTimeoutMs,
       opened: () => this.opened(),
       received: (frame) => greeting === this.#greeting && this.received(frame),
