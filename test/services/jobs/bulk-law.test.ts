@@ -25,7 +25,12 @@ async function check(seed: number): Promise<void> {
   const run = (name: string, input: object) => replica.run(name, { queue: "q", ...input });
   const anyId = () => pick(...all()).id;
   const add = () =>
-    run("add", { group: pick("a", "b"), key: pick(undefined, pick(..."klmnop")), delayMs: pick(0, 0, 500, 9000) });
+    run("add", {
+      group: pick("a", "b"),
+      key: pick(undefined, pick(..."klmnop")),
+      delayMs: pick(0, 0, 500, 9000),
+      tags: pick(["t"], ["t", "u"], ["u"]),
+    });
   const take = () => running.push(...replica.work("1.1", 2, [], WORKER).jobs);
   const report = (job = running.shift()) => {
     const next = pick(undefined, { type: "handBack" }, { type: "fail" }, { type: "fail" });
@@ -43,8 +48,12 @@ async function check(seed: number): Promise<void> {
   for (let count = 0; count < 60; count++) pick<() => unknown>(take, ...moves)();
 
   const [command, state] = CALLS[seed % CALLS.length];
-  const filter: Loose = pick({}, { group: "a" });
-  const matching = () => all().filter((job) => job.state === state && (filter.group ?? job.group) === job.group);
+  const filter: Loose = pick<object>({}, { group: "a" }, { tags: ["t"] });
+  const matching = () =>
+    all().filter(
+      (job) =>
+        job.state === state && (filter.group ?? job.group) === job.group && (!filter.tags || job.tags.includes("t")),
+    );
   // A cancelled job cannot be retried before its handler has ended.
   const isHeld = ({ id }) => state === "cancelled" && replica.state.job("q", id).holder !== undefined;
   const owed = new Set(matching().flatMap((job) => (isHeld(job) ? [] : [job.id])));
@@ -67,7 +76,13 @@ async function check(seed: number): Promise<void> {
     if (random.chance(0.2)) replica = replica.restored();
     return reply;
   };
-  const { changed } = await changeSelected(send, command as never, { queue: "q", state, ...filter });
+  let [changed, after]: [number, string | undefined] = [0, undefined];
+  do {
+    const part = await changeSelected(send, command as never, { queue: "q", state, ...filter, after }, () =>
+      random.chance(0.3),
+    );
+    [changed, after] = [changed + part.changed, part.next];
+  } while (after !== undefined);
   assert.equal([changed, [...owed]], [acted, []]);
 }
 
@@ -113,6 +128,25 @@ for (const filter of [{}, { group: "acme" }])
       const { changed } = await changeSelected(send, "cancelAll", { queue: "q", state: "delayed", ...filter });
       assert.equal([changed, replica.ask("counts", "q").cancelled], [9, 9]);
     });
+
+test("a cancel by awaited message spares a job that gets its message between two batches", async () => {
+  const replica = new Replica();
+  addMany(replica, 3, (at) => ({ id: `${at}` }));
+  for (const { id, token } of replica.work("1.1", 3, [], WORKER).jobs) {
+    replica.run("journal", { queue: "q", id, token, from: 0, records: [{ kind: "wait", name: "approval" }] });
+    const next = { type: "suspend", seen: 1, awaits: "approval", isUnsure: false };
+    replica.work("1.1", 0, [{ id, token, ok: false, next }], WORKER);
+  }
+  const send = async (name: string, input: Loose) => {
+    const reply = callOn(replica, name, { ...input, limit: 1 });
+    replica.run("send", { queue: "q", id: "1", name: "approval", value: true });
+    return reply;
+  };
+  const cancel = async (state: "delayed" | "waiting", awaits: string) =>
+    (await changeSelected(send, "cancelAll", { queue: "q", state, awaits })).changed;
+  assert.equal([await cancel("delayed", "appro"), await cancel("waiting", "appro")], [2, 0]);
+  assert.is(replica.ask("get", { queue: "q", id: "1" }).state, "waiting");
+});
 
 test("prune keeps the jobs that end while it runs", async () => {
   const replica = new Replica();

@@ -354,10 +354,11 @@ export function jobCalls(g: Generator) {
   const bulk = (...states) => ({ queue: queue(), state: pick(...states), limit: maybe(2) });
   const changeMatching = (command: string, ...states) => {
     const batch = g.versions[JOBS] >= 7 && pick({}, { limit: 1 }, { limit: 2 });
+    const search = g.versions[JOBS] >= 8 && maybe({ tags: tags() }, { awaits: pick("", name()) });
     const input = {
       queue: queue(),
       state: pick(...states),
-      ...(command !== "pruneBatch" && { ...filter(), ...batch }),
+      ...(command !== "pruneBatch" && { ...filter(), ...batch, ...search }),
     };
     const after = run(command, input)?.next;
     run(command, { ...input, after: after ?? seldom(`0:0:${g.seqno}`) });

@@ -3,14 +3,15 @@
  * @module
  */
 import { printable } from "../../../kernel/util/printable.ts";
-import type { JobCounts, JobFilter, JobState } from "../machine/calls.ts";
-import type { MatchingReply } from "../machine/control-calls.ts";
+import type { JobCounts, JobFilter } from "../machine/calls.ts";
+import type { MatchingInput, MatchingReply } from "../machine/control-calls.ts";
 import { MAX_BATCH } from "../machine/limits.ts";
 
 /** Sends one command or query of the jobs machine, with the caller's options. */
 export type Send = (name: string, input: unknown) => Promise<unknown>;
 
-type Selection = JobFilter & { readonly queue: string; readonly state: JobState };
+/** With `after`, it goes on where an earlier change has paused. */
+type Selection = Omit<MatchingInput, "limit">;
 
 const BATCHES = { retryAll: "retryMatching", cancelAll: "cancelMatching", prune: "pruneBatch" } as const;
 
@@ -21,22 +22,23 @@ export async function changeAll(send: Send, command: keyof typeof BATCHES, selec
   return changed;
 }
 
-type Change = (...call: Parameters<typeof changeAll>) => Promise<Omit<MatchingReply, "next">>;
+/** `shouldPause` is asked between batches. After a pause, the reply has a `next`. */
+type Change = (...call: [...Parameters<typeof changeAll>, shouldPause?: () => boolean]) => Promise<MatchingReply>;
 
 /** Like `changeAll`, for a caller that itself reports the jobs that a retry has skipped. */
-export const changeSelected: Change = async (send, command, selection) => {
-  const total = await changeInBatches(send, command, selection);
+export const changeSelected: Change = async (send, command, selection, shouldPause) => {
+  const total = await changeInBatches(send, command, selection, shouldPause);
   if (command !== "retryAll" || total.skipped === 0) return { ...total, skipped: 0 };
   // A job may have been retried with its parent, or by another client. A failed count must not fail the call.
   return { ...total, skipped: Math.min(total.skipped, await countOf(send, selection).catch(() => Infinity)) };
 };
 
-const changeInBatches: Change = async (send, command, selection) => {
+const changeInBatches: Change = async (send, command, selection, shouldPause) => {
   const input = isFiltered(selection) || command === "prune" ? selection : { ...selection, limit: MAX_BATCH };
   // These states are sorted by a date that can be brought forward, which moves a job behind the cursor.
   const mayMiss = selection.state === "delayed" || selection.state === "blocked";
   const total = { changed: 0, skipped: 0 };
-  let after: string | undefined;
+  let { after } = selection;
   let changedBeforePass = -1;
   do {
     const reply = (await send(BATCHES[command], { ...input, after })) as MatchingReply;
@@ -46,8 +48,8 @@ const changeInBatches: Change = async (send, command, selection) => {
       changedBeforePass = total.changed;
       after = after?.replace(/^\d+:\d+/, "0:0");
     } else after = reply.next;
-  } while (after !== undefined);
-  return total;
+  } while (after !== undefined && !shouldPause?.());
+  return { ...total, next: after };
 };
 
 async function countOf(send: Send, { queue, state }: Selection): Promise<number> {

@@ -202,8 +202,8 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
   retryAll: { kind: "command", since: 2, args: STATE, options: FILTER_FIELDS },
   cancelAll: { kind: "command", since: 2, args: STATE, options: FILTER_FIELDS },
   prune: { kind: "command", since: 1, args: STATE },
-  retryMatching: { kind: "command", since: 6, later: { limit: 7 } },
-  cancelMatching: { kind: "command", since: 6, later: { limit: 7 } },
+  retryMatching: { kind: "command", since: 6, later: { limit: 7, tags: 8, awaits: 8 } },
+  cancelMatching: { kind: "command", since: 6, later: { limit: 7, tags: 8, awaits: 8 } },
   pruneBatch: { kind: "command", since: 7 },
 
   configure: { kind: "command", since: 2, later: { onEnd: 7 }, args: ["queue", "limits"] },

@@ -43,6 +43,10 @@ export interface MatchingInput extends JobFilter {
   readonly after?: string | undefined;
   /** From version 7. The most jobs to change or skip, up to 1024. Default 256. */
   readonly limit?: number | undefined;
+  /** From version 8. Only jobs that have all of these tags. */
+  readonly tags?: readonly string[] | undefined;
+  /** From version 8. Only jobs that are suspended in a `waitFor` whose name begins with this text. */
+  readonly awaits?: string | undefined;
 }
 
 /** Input of `pruneBatch`. */

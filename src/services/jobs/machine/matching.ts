@@ -1,5 +1,5 @@
 /**
- * Finds, retries, cancels and deletes the jobs of a state, or those of one group or key. Each call looks at a bounded
+ * Finds, retries, cancels and deletes the jobs of a state, or those that match some filters. Each call looks at a bounded
  * number of jobs, and says where the next one goes on.
  * @module
  */
@@ -28,12 +28,17 @@ export function searchCostOf(state: JobState, { group, tags, awaits }: ListOptio
   return (tags ?? awaits) !== undefined || (group !== undefined && isFinished(state)) ? DECODING_COST : 1;
 }
 
-/** Applies the filters that only `list` has, and returns what that costs beyond `searchCostOf`. */
+/** Applies the filters that need the decoded job, and returns what that costs beyond `searchCostOf`. */
 export function inspect(tables: Tables, job: Job, { tags, awaits }: ListOptions): [isMatch: boolean, cost: number] {
   if (tags?.some((tag) => !job.extras.tags?.includes(tag))) return [false, 0];
   if (awaits === undefined) return [true, 0];
+  if (!mayAwait(job.state)) return [false, 0];
   const { suspension: { alsoAwaits = [] } = {}, journal } = job.extras;
   return [awaitsMessage(tables, job, awaits), (alsoAwaits === "all" ? journal : alsoAwaits)?.length ?? 0];
+}
+
+export function mayAwait(state: JobState): boolean {
+  return state === "delayed" || state === "waiting";
 }
 
 export function matches(store: JobStore, handle: Handle, state: JobState, { group, key }: JobFilter): boolean {
@@ -113,29 +118,27 @@ export function nextMatching(tables: Tables, input: MatchingInput): Job[] {
 }
 
 /** The outermost first. A child's cancel wakes its parent, which would leave the state and so escape the call. */
-function matchingAncestors(
-  execution: Execution,
-  job: Job,
-  { queue, state, group, key }: MatchingInput,
-  newest: number,
-): Job[] {
+function matchingAncestors(execution: Execution, job: Job, input: MatchingInput, newest: number): Job[] {
+  const { queue, state, group, key } = input;
   const isMatch = (other: Job): boolean =>
     other.queue === queue &&
     other.state === state &&
     (group === undefined || other.extras.group === group) &&
     (key === undefined || other.key === key) &&
-    Math.max(other.order, other.extras.enteredAt ?? 0) <= newest;
+    Math.max(other.order, other.extras.enteredAt ?? 0) <= newest &&
+    inspect(execution.tables, other, input)[0];
   const ancestors = lineageOf(execution.tables, job).slice(1);
   execution.budget -= ancestors.length;
   return ancestors.filter(isMatch).reverse();
 }
 
 function findMatching(
-  { queues, store }: Tables,
+  tables: Tables,
   input: MatchingInput,
   from: Position,
   newest: number,
 ): [jobs: Job[], rest: Position | undefined] {
+  const { queues, store } = tables;
   const { queue, state, limit = MAX_MATCHED_JOBS } = input;
   const jobs: Job[] = [];
   let searched = 0;
@@ -144,8 +147,10 @@ function findMatching(
     searched += searchCostOf(state, input);
     if (store.fieldsOf(handle).order > newest || !matches(store, handle, state, input)) continue;
     const job = store.read(handle);
-    if ((job.extras.enteredAt ?? 0) <= newest) jobs.push(job);
-    else searched += DECODING_COST;
+    const [isMatch, cost] = inspect(tables, job, input);
+    searched += cost;
+    if ((job.extras.enteredAt ?? 0) > newest) searched += DECODING_COST;
+    else if (isMatch) jobs.push(job);
   }
   return [jobs, undefined];
 }

@@ -35,7 +35,7 @@ import {
   MAX_SEARCHED_JOBS,
   SHOWN_STEPS,
 } from "./limits.ts";
-import { inspect, matches, searchCostOf } from "./matching.ts";
+import { inspect, matches, mayAwait, searchCostOf } from "./matching.ts";
 import { isHeldBack } from "./quota/thresholds.ts";
 import { outcomeOfDeleted } from "./retention.ts";
 import { attemptsOf } from "./retry-policy.ts";
@@ -115,7 +115,7 @@ export function listJobs(tables: Tables, input: ListInput): JobPage {
   let searched = 0;
   for (const [index, each] of JOB_STATES.entries()) {
     if (index < firstState || (state ?? each) !== each) continue;
-    if (input.awaits !== undefined && each !== "delayed" && each !== "waiting") continue;
+    if (input.awaits !== undefined && !mayAwait(each)) continue;
     const from = index === firstState && after !== undefined ? { at, order } : undefined;
     const rows = tables.queues.get(queue)?.jobs[each];
     for (const handle of (newestFirst ? rows?.descending(from) : rows?.ascending(from)) ?? []) {

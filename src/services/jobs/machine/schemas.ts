@@ -213,9 +213,16 @@ const cursor = v.optional(
   v.pipe(v.string(), v.regex(/^\d{1,16}:\d{1,16}:\d{1,16}$/, "after must be the next of a reply")),
 );
 
-function matchingSchemas(states: readonly JobState[]): Record<6 | 7, v.GenericSchema<MatchingInput>> {
+const searchFields = {
+  // A user without tags must not be shown every job.
+  tags: v.optional(v.pipe(tags, v.minLength(1, "give at least one, or leave tags out to select the whole queue"))),
+  awaits: v.optional(v.pipe(v.string(), v.maxLength(MAX_STEP_NAME_LENGTH))),
+};
+
+function matchingSchemas(states: readonly JobState[]): Record<6 | 7 | 8, v.GenericSchema<MatchingInput>> {
   const fields = { queue, state: v.picklist(states), ...filterFields, after: cursor };
-  return { 6: v.strictObject(fields), 7: v.strictObject({ ...fields, limit: v.optional(whole(1, MAX_BATCH)) }) };
+  const fields7 = { ...fields, limit: v.optional(whole(1, MAX_BATCH)) };
+  return { 6: v.strictObject(fields), 7: v.strictObject(fields7), 8: v.strictObject({ ...fields7, ...searchFields }) };
 }
 
 function bulkSchema(states: readonly JobState[]): v.GenericSchema<BulkInput> {
@@ -572,9 +579,7 @@ const SCHEMAS: { readonly [Name in CallName]: Readonly<Partial<Record<JobsVersio
     7: v.strictObject({
       ...listFields2,
       ...filterFields,
-      // A user without tags must not be shown every job.
-      tags: v.optional(v.pipe(tags, v.minLength(1, "give at least one, or leave tags out to select the whole queue"))),
-      awaits: v.optional(v.pipe(v.string(), v.maxLength(MAX_STEP_NAME_LENGTH))),
+      ...searchFields,
     }),
   },
   counts: { 1: nameSchema },
