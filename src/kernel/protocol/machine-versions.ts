@@ -45,6 +45,7 @@ export const FEATURE_LEVELS = {
   indexes: 8,
   subjects: 8,
   keptHoles: 8,
+  deadlines: 8,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

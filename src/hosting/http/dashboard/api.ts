@@ -12,7 +12,6 @@ import type { PastView } from "../../../kernel/replica/view-history.ts";
 import type { ClusterReport, NodeAnswer } from "../../../services/app/cluster-report.ts";
 import type { Standing, TimelineRow } from "../../../services/jobs/client/describing.ts";
 import type {
-  JobFilter,
   JobInfo,
   JobRef,
   JobState,
@@ -63,6 +62,8 @@ export interface Overview extends Omit<ClusterReport, "nodes"> {
   /** Absent if the caller needed no credential. */
   readonly subject?: string | undefined;
   readonly isAdmin: boolean;
+  /** Whether every node that may become the primary obeys the deadline of a change. */
+  readonly keepsDeadlines: boolean;
 }
 
 export interface Page<Row, Cursor> {
@@ -291,20 +292,25 @@ export interface Acted {
   readonly changed?: number;
   /** The jobs that a retry of all has passed over. */
   readonly remaining?: number;
-  /** Whether more jobs have matched than one request changes. */
-  readonly hasMore?: boolean;
+  /** Present if a change of all jobs needs another request. */
+  readonly next?: string | undefined;
   /** The jobs that an earlier try of the same request has added. */
   readonly repeated?: number;
   /** The job that was added, if it is a single one. */
   readonly id?: string;
 }
 
+export interface BulkAction extends JobSelection {
+  /** A `tag` or `awaits` needs one of the last two. A node that would ignore those filters refuses these actions. */
+  readonly action: "retryAll" | "cancelAll" | "retryMatching" | "cancelMatching";
+  /** The `next` of the previous request. */
+  readonly after?: string | undefined;
+}
+
 export type JobAction = { readonly queue: string } & (
   | { readonly action: "retry" | "retrySteps" | "cancel" | "stopUndoing" | "runNow" | "remove"; readonly id: string }
   | { readonly action: "send"; readonly id: string; readonly name: string; readonly json: string }
-  | ({ readonly action: "retryAll" | "cancelAll"; readonly state: JobState } & JobFilter)
-  /** For a tag or `awaits`. A node that does not know these filters refuses the action, and does not ignore them. */
-  | ({ readonly action: "retryEach" | "cancelEach"; readonly state: JobState } & Filter)
+  | BulkAction
   | { readonly action: "pause" | "resume"; readonly group?: string | undefined }
   | { readonly action: "configure"; readonly limits: object }
   | ({ readonly action: "add"; readonly json: string; readonly options: object } & Repeatable)

@@ -6,7 +6,6 @@ import { Hono } from "hono";
 import * as v from "valibot";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { HttpNode } from "../../../kernel/replica/monitor.ts";
-import { BULK_STATES } from "../../../services/jobs/machine/controls.ts";
 import { JOB_STATES } from "../../../services/jobs/machine/limits.ts";
 import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
 import { keySchema, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../../../services/kv/values.ts";
@@ -137,9 +136,13 @@ export function dashboardRoutes(node: HttpNode): Hono {
       id: v.string(),
     }),
     v.object({ action: v.literal("send"), queue, id: v.string(), name, json: v.string() }),
-    v.object({ action: v.picklist(["retryAll", "cancelAll"]), queue, state, group, key }),
-    v.object({ action: v.literal("retryEach"), queue, state: v.picklist(BULK_STATES.retryAll), ...filter }),
-    v.object({ action: v.literal("cancelEach"), queue, state: v.picklist(BULK_STATES.cancelAll), ...filter }),
+    v.object({
+      action: v.picklist(["retryAll", "cancelAll", "retryMatching", "cancelMatching"]),
+      queue,
+      state,
+      ...filter,
+      after,
+    }),
     v.object({ action: v.picklist(["pause", "resume"]), queue, group }),
     v.object({ action: v.literal("configure"), queue, limits: v.looseObject({}) }),
     v.object({ action: v.literal("add"), queue, json: v.string(), options: v.looseObject({}), request }),

@@ -4,11 +4,13 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../../src/entry/jobs.ts";
+import { changeJobs } from "../../../../src/hosting/http/dashboard/job-bulk.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { onPacedClock } from "../../../harness/paced-clock.ts";
 import { fc } from "../../../harness/properties.ts";
 import { shop } from "../../../harness/shop.ts";
 import { until } from "../../../harness/until.ts";
+import { Replica } from "../../../services/jobs/support.ts";
 import { jobsVersion } from "../../../services/jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
 import { clientWithin, closeAll, delayLock, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
@@ -633,7 +635,7 @@ test("a change of all jobs with a tag or an awaited message changes exactly thos
     const [expected, selection] = [idsOf(all.filter(matches)), { queue, state: "delayed", ...wanted }];
     assert.equal(idsOf((await call("jobs", { ...selection, search: "" })).rows), expected);
     assert.is((await call("count", selection)).jobs, expected.length);
-    assert.is((await call("act", { ...selection, action: "cancelEach" })).changed, expected.length);
+    assert.is((await call("act", { ...selection, action: "cancelMatching" })).changed, expected.length);
     assert.equal(idsOf((await jobs.list(queue, { state: "cancelled" })).jobs), expected);
     await worker.close();
   });
@@ -642,31 +644,61 @@ test("a change of all jobs with a tag or an awaited message changes exactly thos
 
 test("version 6 lists jobs, and refuses a tag instead of ignoring it", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(6)] });
-  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
-  await jobs.add("q", 1);
-  assert.is((await call("jobs", { queue: "q", search: "" })).rows.length, 1);
-  assert.match(
-    (await call("act", { action: "cancelEach", queue: "q", state: "waiting", tag: "t" })).message,
-    "version 7",
-  );
+  const call = callerOf(cluster, "a");
+  assert.equal((await call("jobs", { queue: "q", search: "" })).rows, []);
+  assert.match((await call("jobs", { queue: "q", search: "", tag: "t" })).message, "version 7");
 });
 
-test("a retry of the jobs with a tag passes over sagas", async () => {
+test("version 7 changes all jobs, and refuses a tag instead of ignoring it", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(7)] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  await jobs.add("q", 1);
+  const all = { queue: "q", state: "waiting" };
+  assert.match((await call("act", { ...all, action: "cancelMatching", tag: "t" })).message, "version 8");
+  assert.is((await call("act", { ...all, action: "cancelAll" })).changed, 1);
+});
+
+test("a slow change of all jobs answers with a cursor before its deadline, and goes on from there", async () => {
+  const replica = new Replica();
+  for (let count = 0; count < 5; count++) replica.add(`${count}`);
+  let now = 0;
+  const caller = { node: { environment: { now: () => now } } } as never;
+  const send = async (name: string, input: object) => {
+    now += 2000;
+    return replica.run(name, { ...input, limit: 1 });
+  };
+  const changes: number[] = [];
+  let after: string | undefined;
+  do {
+    const { changed, next } = await changeJobs(caller, send, {
+      action: "cancelAll",
+      queue: "q",
+      state: "waiting",
+      after,
+    });
+    changes.push(changed);
+    replica.add(`later ${now}`);
+    after = next;
+  } while (after !== undefined);
+  assert.equal([changes, replica.ask("counts", "q").waiting], [[2, 2, 1], 3]);
+});
+
+test("a retry of the jobs with a tag passes over the same sagas as retryAll", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
   const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
   const handler = async (job) => {
-    await job.step("read", () => 1);
-    await job.step("charge", () => 2, job.id === "saga" ? { undo() {} } : {});
+    if (job.id !== "undone") await job.step("read", () => 1);
+    await job.step("charge", () => 2, job.id === "plain" ? {} : { undo() {} });
     throw new PermanentError("no");
   };
   const worker = jobs.work("q", handler, { onError() {} });
-  for (const id of ["saga", "plain"]) {
+  for (const id of ["saga", "plain", "undone"]) {
     await jobs.add("q", 1, { id, tags: ["t"] });
     await jobs.result("q", id).catch(() => {});
   }
   await worker.close();
-  const { changed, remaining } = await call("act", { action: "retryEach", queue: "q", state: "failed", tag: "t" });
-  assert.equal([changed, remaining, (await jobs.get("q", "saga"))?.state], [1, 1, "failed"]);
+  const { changed, remaining } = await call("act", { action: "retryMatching", queue: "q", state: "failed", tag: "t" });
+  assert.equal([changed, remaining, (await jobs.get("q", "saga"))?.state], [2, 1, "failed"]);
 });
 
 test("the primary appends no command once either of its clocks has reached the deadline, or in another run", async () => {

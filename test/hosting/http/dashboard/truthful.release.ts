@@ -60,13 +60,21 @@ inBrowser("jobs are found by tag and by what they await, also in links and in ch
   await page.getByText("No job with the tag other matches.").waitFor();
 });
 
-inBrowser("a change of all jobs with a tag says when more match than it takes", async () => {
+inBrowser("a change of all jobs goes on in parts, and says how far it has come if one fails", async () => {
   const { jobs, url } = await withJobs();
   await jobs.addMany("q", Array(5001).fill({ data: 1, tags: ["t"] }));
   const page = await open(url, "#jobs?queue=q&state=waiting&tag=t");
-  await change(page, "Cancel all…");
-  await said(page, "Cancelled 5,000 jobs. More jobs match");
-  await page.getByText("1 job on page 1").waitFor();
+  // A node pauses only a slow change, so the first part is made up here. Its cursor leads to all real jobs.
+  const first = { json: { isChanged: true, changed: 7, next: "0:0:999999" } };
+  const refusal = { status: 403, json: { code: "Forbidden", message: "no right" } };
+  const answers = [first, refusal, first];
+  await page.route("**/api/act", (route) => (answers.length > 0 ? route.fulfill(answers.shift()) : route.continue()));
+  await press(page, "Cancel all…");
+  await press(page, "Cancel all waiting jobs");
+  await page.getByRole("alert").getByText("it has changed 7 jobs, and then stopped: no right").waitFor();
+  await press(page, "Cancel all waiting jobs");
+  await said(page, "Cancelled 5,008 jobs.");
+  assert.is((await jobs.counts("q")).cancelled, 5001);
 });
 
 inBrowser("an address with an unknown, empty or repeated filter shows no list", async () => {
@@ -106,10 +114,42 @@ inBrowser("after a proxy's early error, the page gives up only when the change c
   assert.is(await page.locator("dialog[open]").count(), 1);
   await goTo(page, "#keys");
   await said(page, "Delete key: The change may or may not have been made: the answer was HTTP 504");
+  assert.not.match(await page.locator(".outcome").innerText(), "made later");
   const headers = { "Content-Type": "application/json" };
   const late = await (await fetch(held.url(), { method: "POST", headers, body: held.postData() })).json();
   assert.equal([late.message, (await kv.get("k"))?.value], ["it has not reached the primary in time", "v"]);
 });
+
+inBrowser(
+  "if nodes of the last release answer, the page shows no unfiltered list, and trusts no deadline",
+  async () => {
+    const { jobs, url } = await withJobs();
+    await jobs.add("q", 1);
+    const page = await open(url);
+    // Those nodes send no header about their work, no clock and no word on deadlines.
+    await page.route("**/api/{overview,jobs}", async (route) => {
+      const body = await (
+        await fetch(route.request().url(), {
+          method: "POST",
+          headers: { "Content-Type": "application/json" },
+          body: route.request().postData(),
+        })
+      ).text();
+      const json = JSON.parse(body, (name, value) => (["clock", "keepsDeadlines"].includes(name) ? undefined : value));
+      await route.fulfill({ json });
+    });
+    await goTo(page, "#jobs?queue=q&state=waiting&tag=t");
+    await page.reload();
+    await page.getByRole("alert").getByText("runs an older release").waitFor();
+    assert.is(await page.getByRole("button", { name: "Cancel all…" }).count(), 0);
+    await change(page, "Pause queue…");
+    await said(page, /paused/i);
+    await page.route("**/api/act", (route) => route.fulfill({ status: 504 }));
+    await press(page, "Resume queue…");
+    await page.locator("dialog .danger").click();
+    await page.getByRole("alert").getByText("it may also be made later").waitFor();
+  },
+);
 
 inBrowser("a list whose call hangs says how old it is, and does not rest for that wait", async () => {
   const cluster = await Cluster.ready(["a"], CALM);

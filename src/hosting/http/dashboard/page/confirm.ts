@@ -6,6 +6,7 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { CallError } from "./api-client.ts";
 import { button, el, elWith, notice, userText, type View } from "./html.ts";
 import { report } from "./outcome.ts";
+import { mayBeMadeLater } from "./send.ts";
 
 export interface ConfirmProps {
   readonly title: string;
@@ -73,7 +74,8 @@ export function Confirm(props: ConfirmProps): View {
       const text = explain?.(error) ?? error.message;
       if (!error.outcomeUnknown) return fail("failed", text);
       hadNoAnswer.current = true;
-      const doubt = `The change may or may not have been made: ${text}.`;
+      const later = mayBeMadeLater() ? " Until the cluster's upgrade is complete, it may also be made later." : "";
+      const doubt = `The change may or may not have been made: ${text}.${later}`;
       if (mayDouble?.()) fail("doubtful", `${doubt} Close this, and look before you repeat it.`);
       else fail("failed", `${doubt} Sending it again is safe.`);
     }

@@ -19,9 +19,16 @@ const MAX_READING_AGE_MS = 60_000;
 
 /** The latest reading of each node's run, and when it arrived. The node has read its clocks before then. */
 const readings = new Map<string, { readonly clock: ClockReading; readonly at: number }>();
+let latest = { at: Number.NEGATIVE_INFINITY, keepsDeadlines: false };
 let underWay = 0;
 
-export function noteClocks({ nodes }: Overview): void {
+/** Whether a node of the last release, which ignores deadlines, may still make a change that has had no answer. */
+export function mayBeMadeLater(): boolean {
+  return !latest.keepsDeadlines;
+}
+
+export function noteClocks({ nodes, keepsDeadlines }: Overview): void {
+  latest = { at: performance.now(), keepsDeadlines };
   for (const clock of nodes.flatMap(({ status }) => status?.clock ?? []))
     readings.set(clock.run, { clock, at: performance.now() });
   forgetOldReadings();
@@ -31,9 +38,12 @@ function forgetOldReadings(): void {
   for (const [run, { at }] of readings) if (performance.now() - at > MAX_READING_AGE_MS) readings.delete(run);
 }
 
-/** Every node reaches it within `ms` from now. */
-function deadlineIn(ms: number): Deadline {
+/** Every node reaches it within `ms` from now. There is none if only nodes of the last release have answered. */
+function deadlineIn(ms: number): Deadline | undefined {
+  if (performance.now() - latest.at > MAX_READING_AGE_MS)
+    throw new Error("Nothing was sent, because no node has answered for a minute.");
   forgetOldReadings();
+  if (readings.size === 0 && mayBeMadeLater()) return undefined;
   return [...readings.values()].map(({ clock: { run, monotonicMs, wallMs }, at }) => {
     const aheadMs = performance.now() - at + ms;
     return { run, monotonicMs: monotonicMs + aheadMs, wallMs: wallMs + aheadMs };
@@ -41,7 +51,7 @@ function deadlineIn(ms: number): Deadline {
 }
 
 /**
- * Sends a change once. When this settles, the change is in the log or never will be.
+ * Sends a change once. When this settles, the change is in the log or never will be, unless `mayBeMadeLater`.
  * @throws {CallError}
  */
 export async function send<Name extends ChangeName>(name: Name, input: Calls[Name][0]): Promise<Calls[Name][1]> {
@@ -49,7 +59,6 @@ export async function send<Name extends ChangeName>(name: Name, input: Calls[Nam
   if (size > MAX_CHANGE_BYTES) throw new Error(`What you have entered is too large: it has ${bytes(size)}.`);
   const validMs = VALID_MS + size / BYTES_PER_MS;
   const deadline = deadlineIn(validMs);
-  if (deadline.length === 0) throw new Error("Nothing was sent, because no node has answered for a minute.");
   const patience = AbortSignal.timeout(Math.ceil(DRIFT_FACTOR * validMs));
   underWay++;
   try {

@@ -5,6 +5,7 @@
 import { h } from "preact";
 import { useState } from "preact/hooks";
 import type { Acted, JobAction } from "../../api.ts";
+import { CallError } from "../api-client.ts";
 import { Confirm, type ConfirmProps } from "../confirm.ts";
 import type { Form } from "../form.ts";
 import { plural } from "../format.ts";
@@ -46,7 +47,7 @@ export function useChanges(): Changes {
       explain: open.form?.explain,
       hasTyped: open.form?.hasTyped,
       change: async () => {
-        const acted = await send("act", await open.input());
+        const acted = await act(await open.input());
         const { isChanged, changed = 0, remaining = 0, repeated = 0 } = acted;
         if (remaining === 0) return (isChanged || repeated > 0) && open.done(acted);
         const counts = `${plural(remaining, "job")} ${remaining === 1 ? "remains" : "remain"}, and ${changed} went back to work`;
@@ -65,4 +66,23 @@ export function useChanges(): Changes {
     dialog,
     offer: (label, change, props) => button(label, () => setState({ count, open: change() }), props),
   };
+}
+
+/** A change of all jobs may take several requests, each with a deadline of its own. */
+async function act(input: JobAction): Promise<Acted> {
+  let total = await send("act", input);
+  while (total.next !== undefined && "state" in input) {
+    const { changed = 0, remaining = 0, next: after } = total;
+    const part = await send("act", { ...input, after }).catch(({ code, message, outcomeUnknown }: CallError) => {
+      const jobs = `${outcomeUnknown ? "at least " : ""}${plural(changed, "job")}`;
+      throw new CallError({ code, message: `it has changed ${jobs}, and then stopped: ${message}`, outcomeUnknown });
+    });
+    total = {
+      isChanged: total.isChanged || part.isChanged,
+      changed: changed + (part.changed ?? 0),
+      remaining: remaining + (part.remaining ?? 0),
+      next: part.next,
+    };
+  }
+  return total;
 }

@@ -134,22 +134,19 @@ function filterText(filter: Filter): View {
   return given.map((name, at) => [at > 0 && " and", ` ${FILTERS[name].words} `, named(filter[name]!)]);
 }
 
-const ACTIONS = { Retry: ["retryAll", "retryEach"], Cancel: ["cancelAll", "cancelEach"] } as const;
+const ACTIONS = { Retry: ["retryAll", "retryMatching"], Cancel: ["cancelAll", "cancelMatching"] } as const;
 
 /** `total` is known only without a filter. */
 function changeAll(verb: "Retry" | "Cancel", selection: JobSelection, total: number | undefined): Change {
   const { queue, state } = selection;
   const jobs = total === undefined ? h(Count, { selection }) : plural(total, `${state} job`);
-  const [all, each] = ACTIONS[verb];
+  const [all, matching] = ACTIONS[verb];
   return {
     action: `${verb} all ${state} jobs`,
     content: el("p", named(queue), " has ", jobs, filterText(selection), " now."),
-    input: () => ({ action: (selection.tag ?? selection.awaits) === undefined ? all : each, ...selection }),
+    input: () => ({ action: (selection.tag ?? selection.awaits) === undefined ? all : matching, ...selection }),
     mayDouble: () => true,
-    done: ({ changed = 0, hasMore }) => [
-      `${verb === "Retry" ? "Retried" : "Cancelled"} ${plural(changed, "job")}.`,
-      hasMore && " More jobs match than one change takes, so repeat it.",
-    ],
+    done: ({ changed = 0 }) => `${verb === "Retry" ? "Retried" : "Cancelled"} ${plural(changed, "job")}.`,
     outdatedText: "Nothing was done: the jobs have changed, or their data was dropped.",
   };
 }
