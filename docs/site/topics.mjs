@@ -7,7 +7,8 @@ export const TOPICS = {
     fence fenceSql`,
   Keys: "KvCommands KvQueries KvMethods KvPut KvTransaction KvWatchOptions KvMirror",
   "Your own machine": `defineMachine command query Table MachineParts MachineDefinitionFields CommandContext QueryContext
-    JobAdder dateOf IndexOf ScanOptions IndexScanOptions VersionedMap`,
+    JobAdder dateOf IndexOf ScanOptions IndexScanOptions VersionedMap QueryStore StoreSnapshot StoreOptions
+    ConnectByNameOptions`,
   Errors: "ViewstampError ErrorCode MachineError",
   Testing: "openTest TestApp TestOptions simulate SimulateOptions SimulationReport startCluster",
   "Your own transport or storage": "Transport Storage transportTests storageTests",
