@@ -76,8 +76,8 @@ export interface PullOptions extends LiveOptions, Pick<CommandOptions, "subject"
 /** What a pull leaves for the next, so that the query need not be encoded, sent and checked again. */
 export interface PullSeries {
   body?: Uint8Array | undefined;
-  /** The subscription that the primary has kept, on which of the client's connections, and since when. */
-  kept?: { readonly xid: number; readonly connection: number; readonly at: number } | undefined;
+  /** The subscription that the primary has kept: on which connection, when its result came, and how long that took. */
+  kept?: Readonly<Record<"xid" | "connection" | "at" | "waitedMs", number>> | undefined;
 }
 
 /** The result of `pull`. */

@@ -33,14 +33,16 @@ export function liveQuery(
 ): AsyncGenerator<unknown, void, undefined> {
   refuseUnknown(options, [...LIVE_OPTION_NAMES, "subject"], "a live query");
   checkSubject(options.subject);
-  return subscription(core, machine, options, async function* (pull) {
-    const series: PullSeries = { body: undefined, kept: undefined };
-    for (let known = ""; ;) {
-      const { value, body } = await pull(query, input, { known, series });
-      known = fingerprintOf(body);
-      yield value;
-    }
-  });
+  const series: PullSeries = { body: undefined, kept: undefined };
+  const next = { known: "", series };
+  const took = ({ value, body }: Pulled): IteratorResult<unknown> => {
+    next.known = fingerprintOf(body);
+    return { value, done: false };
+  };
+  // A generator would add several promises to each result, which live until the next one.
+  return subscription(core, machine, options, (pull) => ({
+    [Symbol.asyncIterator]: () => ({ next: () => pull(query, input, next).then(took) }),
+  }));
 }
 
 /** An iteration that has an end of its own `rejects`, or its consumer would take a part for the whole. */
@@ -69,28 +71,33 @@ export function subscription<Item>(
   // This keeps the signal's listener, which each pull would otherwise add and remove.
   onAbort(left.signal, () => {});
 
-  const pull: Puller = async (query, input, own) => {
+  const ask: Puller = (query, input, own) =>
+    core.pull(machine, query, input, {
+      known: own?.known,
+      onUnchanged: own?.onUnchanged,
+      series: own?.series,
+      signal: left.signal,
+      timeoutMs: timeoutMs ?? (hasStarted ? Number.POSITIVE_INFINITY : undefined),
+      onTrouble,
+      subject,
+    });
+
+  const askWithSignal: Puller = async (query, input, own) => {
     // Pulls may overlap, so each has a callback of its own.
     const abort = (): void => leave();
     if (signal?.aborted === true) leave();
     else if (signal !== undefined) onAbort(signal, abort);
     try {
-      const limit = timeoutMs ?? (hasStarted ? Number.POSITIVE_INFINITY : undefined);
-      const pulled = await core.pull(machine, query, input, {
-        known: own?.known,
-        onUnchanged: own?.onUnchanged,
-        series: own?.series,
-        signal: left.signal,
-        timeoutMs: limit,
-        onTrouble,
-        subject,
-      });
+      const pulled = await ask(query, input, own);
       hasStarted = true;
       return pulled;
     } finally {
       if (signal !== undefined) offAbort(signal, abort);
     }
   };
+
+  const pull: Puller = (query, input, own) =>
+    (hasStarted && signal === undefined ? ask : askWithSignal)(query, input, own);
 
   const isOver = (): boolean => left.signal.aborted || signal?.aborted === true;
   const items = (async function* (): AsyncGenerator<Item, void, undefined> {

@@ -443,6 +443,7 @@ export class Core {
 
   /** Refuses at once: with `NOTPRIMARY` if an active primary is known, and otherwise with `BUSY`. */
   #redirect(client: number, message: ClientMessage): void {
+    if (message.type === "unsubscribe") return;
     const knowsPrimary = this.#follower?.isViewActive === true;
     const code = knowsPrimary ? "NOTPRIMARY" : "BUSY";
     const text = knowsPrimary

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { freePorts } from "../../harness/ports.ts";
 import { bundle, newDirectory, startServer } from "../servers.ts";
-import { CENTS, LOTS, USERS } from "./auction-machine.mjs";
 import type { Address } from "./auction-clients.ts";
+import { CENTS, LOTS, USERS } from "./auction-machine.mjs";
 
 export interface Started {
   readonly servers: readonly ChildProcess[];

@@ -4,7 +4,7 @@ import * as v from "valibot";
 import { command, defineMachine, MachineError, query, startCluster } from "../../../mod.ts";
 import { liveQuery } from "../../../src/kernel/client/live.ts";
 import { encodeReply } from "../../../src/kernel/protocol/calls.ts";
-import { test } from "../../harness/virtual-time.ts";
+import { sleep, test } from "../../harness/virtual-time.ts";
 import { within } from "../../harness/within.ts";
 import { ScriptedCluster } from "./scripted-cluster.ts";
 
@@ -214,6 +214,30 @@ async function requestsTo(welcome) {
 test("a live query resumes its subscription only at a primary that keeps it", async () => {
   assert.equal(await requestsTo({}), Array(5).fill("subscribe"));
   assert.equal(await requestsTo({ keepsSubscriptions: true }), ["keep", "resume", "resume", "keep", "resume", "keep"]);
+});
+
+test("the requests of calm live queries share frames, and a command takes them along", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: stockMachine().machine });
+  const [reader, writer] = [await cluster.connect(), await cluster.connect()];
+  await reader.add("for the session");
+  const counts = { a: 0, b: 0 };
+  for (const sku of ["a", "b"])
+    void (async () => {
+      for await (counts[sku] of reader.count.live(sku));
+    })();
+  for (const second of [writer, reader]) {
+    await sleep(200);
+    await writer.add("a");
+    await sleep(3);
+    await writer.add("b");
+    await sleep(3);
+    const before = counts.b;
+    await second.add("b");
+    await sleep(3);
+    assert.is(counts.b, second === reader ? before + 1 : before);
+    await sleep(20);
+    assert.is(counts.b, before + 1);
+  }
 });
 
 test.run();

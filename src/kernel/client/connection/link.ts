@@ -111,6 +111,11 @@ export class ClientLink implements ConnectionHandler {
     return this.#quietSince === undefined ? 0 : this.#environment.now() - this.#quietSince;
   }
 
+  /** Whether a frame leaves at the end of this event-loop iteration. */
+  get isSending(): boolean {
+    return this.#flushing;
+  }
+
   authenticated(credential: string | undefined, expiresInMs: number | undefined): void {
     this.credential = credential;
     this.credentialExpiresAt =

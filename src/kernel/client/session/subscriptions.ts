@@ -18,6 +18,12 @@ const MIN_HEARTBEAT_MS = 20;
 const MAX_HEARTBEAT_MS = 5000;
 /** The primary keeps a subscription for twice as long. A `resume` that comes too late only costs a round trip. */
 const KEPT_MS = 500;
+/**
+ * A connection with many live queries would answer each frame of results with a frame of requests. So a query whose
+ * last result took `CALM_MS` waits up to `GATHER_MS` for others, unless a frame leaves anyway.
+ */
+const GATHER_MS = 20;
+const CALM_MS = 100;
 
 export interface Pull extends PullOptions {
   /** The name of the query in error messages, such as `stock.count`. */
@@ -46,6 +52,7 @@ interface Waiting {
   readonly aborted: () => void;
   /** What was last sent. After `keep` or `resume`, the primary keeps the subscription. */
   request: "subscribe" | "keep" | "resume";
+  readonly since: number;
   /**
    * Heartbeats since the primary last answered. They are counted and not timed, so a pause of this process adds only
    * one.
@@ -69,6 +76,10 @@ export class ClientSubscriptions {
   #ping: number | undefined;
   /** Counts the connections. */
   #connection = 0;
+  /** The pulls that join `#unsent` when `#gatherTimer` fires, unless they have ended. */
+  #gathered: Waiting[] = [];
+  #gatherTimer: Timer | undefined;
+  #resumedAt: number = Number.NEGATIVE_INFINITY;
 
   constructor(owner: SubscriptionsOwner) {
     this.#owner = owner;
@@ -83,40 +94,67 @@ export class ClientSubscriptions {
   /** The signal must not be aborted yet. */
   add(pull: Pull): void {
     const aborted = (): void => this.#cancel(waiting, pull.signal?.reason);
-    const waiting: Waiting = { xid: this.#owner.nextXid(), pull, aborted, request: "subscribe", silentBeats: 0 };
+    const since = this.#owner.environment.now();
+    const waiting: Waiting = { xid: this.#owner.nextXid(), pull, aborted, request: "subscribe", since, silentBeats: 0 };
     this.#all.set(waiting.xid, waiting);
-    this.#unsent.add(waiting);
+    const kept = pull.series?.kept;
+    const isCalm = kept !== undefined && kept.waitedMs >= CALM_MS && since - kept.at < GATHER_MS;
+    if (isCalm && since - this.#resumedAt < GATHER_MS) this.#gather(waiting);
+    else this.#unsent.add(waiting);
     if (pull.signal !== undefined) onAbort(pull.signal, aborted);
     this.#timer ??= this.#owner.environment.setTimer(this.#heartbeatMs, () => this.#beat());
   }
 
-  #takeKept(series: PullSeries | undefined): number | undefined {
+  #gather(waiting: Waiting): void {
+    this.#gathered.push(waiting);
+    this.#gatherTimer ??= this.#owner.environment.setTimer(GATHER_MS - (waiting.since - this.#resumedAt), () => {
+      this.#endGathering();
+      this.#owner.due();
+    });
+  }
+
+  #endGathering(): void {
+    if (this.#gatherTimer === undefined) return;
+    this.#gatherTimer.cancel();
+    this.#gatherTimer = undefined;
+    for (const waiting of this.#gathered) if (this.#all.has(waiting.xid)) this.#unsent.add(waiting);
+    this.#gathered = [];
+  }
+
+  #takeKept(series: PullSeries | undefined, now: number): number | undefined {
     if (series?.kept === undefined) return undefined;
     const { xid, connection, at } = series.kept;
     series.kept = undefined;
-    return connection === this.#connection && this.#owner.environment.now() - at < KEPT_MS ? xid : undefined;
+    return connection === this.#connection && now - at < KEPT_MS ? xid : undefined;
   }
 
   /** Sends what is due to the primary. */
   send(link: ClientLink, maxInFlight: number): void {
     if (this.#all.size === 0 && this.#withdrawn.length === 0) return;
     for (const xid of this.#withdrawn.splice(0)) link.send({ type: "unsubscribe", xid });
+    if (link.isSending || this.#unsent.size > 0 || this.#isPingDue) this.#endGathering();
+    if (this.#unsent.size > 0) this.#sendPulls(link, maxInFlight);
+    if (!this.#isPingDue || this.#ping !== undefined) return;
+    this.#isPingDue = false;
+    this.#ping = this.#owner.nextXid();
+    link.send({ type: "ping", xid: this.#ping });
+  }
+
+  #sendPulls(link: ClientLink, maxInFlight: number): void {
+    const now = this.#owner.environment.now();
     for (const waiting of this.#unsent) {
       const { xid, pull } = waiting;
       const { known, body } = pull;
       if (known === "" && this.#prompt.size >= maxInFlight) break;
       if (known === "") this.#prompt.add(waiting);
       this.#unsent.delete(waiting);
-      const kept = this.#takeKept(pull.series);
+      const kept = this.#takeKept(pull.series, now);
+      if (kept !== undefined) this.#resumedAt = now;
       const keeps = pull.series !== undefined && link.welcome?.keepsSubscriptions === true;
       waiting.request = kept !== undefined ? "resume" : keeps ? "keep" : "subscribe";
       if (kept !== undefined) link.send({ type: "resume", xid, known, kept });
       else link.send(keeps ? { type: "subscribe", xid, known, body, keeps } : { type: "subscribe", xid, known, body });
     }
-    if (!this.#isPingDue || this.#ping !== undefined) return;
-    this.#isPingDue = false;
-    this.#ping = this.#owner.nextXid();
-    link.send({ type: "ping", xid: this.#ping });
   }
 
   published(message: Published, thrown: Thrown | undefined): void {
@@ -128,7 +166,8 @@ export class ClientSubscriptions {
   #answered(xid: number, message: Published, thrown: Thrown | undefined, at: number): void {
     const waiting = this.#all.get(xid);
     if (waiting === undefined) return;
-    if (waiting.request !== "subscribe") waiting.pull.series!.kept = { xid, connection: this.#connection, at };
+    if (waiting.request !== "subscribe")
+      waiting.pull.series!.kept = { xid, connection: this.#connection, at, waitedMs: at - waiting.since };
     this.#remove(waiting);
     this.#primaryAnswered(waiting);
     waiting.pull.resolve(message, thrown);
@@ -172,11 +211,13 @@ export class ClientSubscriptions {
     this.#skippedBeats = 0;
     this.#ping = undefined;
     this.#connection++;
+    this.#endGathering();
     for (const waiting of this.#all.values()) this.#unsent.add(waiting);
   }
 
   failAll(reason: (outcomeUnknown: boolean) => Error): void {
     this.failEach(() => reason(false));
+    this.#endGathering();
     this.#timer?.cancel();
     this.#timer = undefined;
   }
@@ -194,12 +235,13 @@ export class ClientSubscriptions {
     if (this.#all.size === 0) return;
     this.#timer = this.#owner.environment.setTimer(this.#heartbeatMs, () => this.#beat());
     if (this.#skippedBeats-- > 0) return;
+    let trouble: ViewstampError | undefined;
     for (const waiting of this.#all.values()) {
       const { what, timeoutMs, onTrouble } = waiting.pull;
       // The first beat only sends the ping, so the silence is counted from there.
       const silentMs = waiting.silentBeats++ * this.#heartbeatMs;
       if (silentMs >= timeoutMs) this.#fail(waiting, this.#owner.timeout(what, timeoutMs));
-      else if (waiting.silentBeats === OUTAGE_BEATS) onTrouble?.(this.#owner.trouble());
+      else if (waiting.silentBeats === OUTAGE_BEATS) onTrouble?.((trouble ??= this.#owner.trouble()));
     }
     this.#isPingDue = true;
     this.#owner.due();
