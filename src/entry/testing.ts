@@ -128,7 +128,7 @@ export async function openTest<
   const machine = new Combination(checkMachines(withSystem(all)), {
     maxReplyBytes: maxBodyBytes,
     trace({ machine, where, error }) {
-      const stack = printable(`${(error as Error | undefined)?.stack}`, "\n\t");
+      const stack = printable(`${(error as Error | undefined)?.stack ?? String(error)}`, "\n\t");
       console.error(`viewstamp: machine "${machine}" failed in ${where}: ${stack}`);
     },
   });

@@ -57,7 +57,7 @@ export function missingRight(rights: readonly Right[], needs: readonly Need[]): 
 function satisfies(right: Right, need: Need): boolean {
   if (right === "admin") return true;
   if (need === "admin" || need.machine !== right.machine) return false;
-  return (right.mode === "write" || need.mode === "read") && covers(right, need);
+  return (right.mode === "write" || need.mode === "read") && (need.isAnyName === true || covers(right, need));
 }
 
 /** The names that may be read with these rights. Write includes read. */
@@ -71,6 +71,8 @@ export function readScope(rights: readonly Right[]): ReadScope {
 
 /** The message of a `Forbidden` error. */
 export function forbiddenText(subject: string, missing: Need): string {
+  if (missing !== "admin" && missing.isAnyName === true)
+    return `the credential of ${quoted(subject)} may write nothing in machine ${quoted(missing.machine)}: issue one with a right such as ${quoted(`${missing.machine}:write:NAME`)}`;
   return `the credential of ${quoted(subject)} lacks the right ${quoted(formatRight(missing))}: issue a credential that has it`;
 }
 

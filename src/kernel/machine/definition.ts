@@ -154,8 +154,8 @@ export type Touched =
 /** What a query declares about itself. Declarations may change without a new machine version. */
 export interface QueryDeclaration<Parsed> {
   /**
-   * The names that the call touches, which are checked against the caller's credential. With an empty list any
-   * authenticated client may make the call.
+   * The names that the call touches, which are checked against the caller's credential. With an empty list, any
+   * authenticated client may make a query, and any client that may write some name of the machine a command.
    * @default the whole machine
    */
   readonly names?: (input: Parsed) => readonly Touched[];
@@ -286,8 +286,8 @@ export interface MachineParts<State, Notice, Previous> {
   /** Called when a session is closed or expires. Release what it holds here. */
   readonly sessionEnded?: (state: State, session: SessionId, ctx: SessionEndContext) => void;
   /**
-   * Returns the replicated time at which `tick` is due, or `undefined`. It is called after every step and must be
-   * fast.
+   * Returns the replicated time at which `tick` is due, or `undefined`. That is a time of `ctx.now`; for a date, use
+   * `calendarDeadline`. It is called after every step and must be fast.
    */
   readonly deadline?: ((state: State) => number | undefined) | undefined;
   /**

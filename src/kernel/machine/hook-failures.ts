@@ -3,6 +3,7 @@
  * local to the process, and execution never consults it.
  * @module
  */
+import { SEE_THE_LOG } from "../protocol/advice.ts";
 import { backoffMs } from "../util/backoff.ts";
 import { exceptionOf } from "./exception.ts";
 
@@ -54,9 +55,9 @@ export class HookFailures {
     return failure && backoffMs(FIRST_RETRY_MS, failure.count - 1, { maxMs: MAX_RETRY_MS });
   }
 
-  problem(machine: string): string | undefined {
+  problem(machine: string, hidesErrors: boolean): string | undefined {
     for (const [hook, { message }] of this.#failures)
-      return `${hook} of machine "${machine}" throws, so ${CONSEQUENCES[hook]}; fix it in a new version of the machine: ${message}`;
+      return `${hook} of machine "${machine}" throws, so ${CONSEQUENCES[hook]}; fix it in a new version of the machine: ${hidesErrors ? SEE_THE_LOG : message}`;
     return undefined;
   }
 }

@@ -260,8 +260,12 @@ export class Combination implements ReplicatedMachine {
     return this.memory.hint(command, "freeInSession", session) as number | undefined;
   }
 
-  problem(): string | undefined {
-    return this.#router.running.map((runner) => runner.problem).find((text) => text !== undefined);
+  problem(hidesErrors: boolean = false): string | undefined {
+    return this.#router.running.map((runner) => runner.problem(hidesErrors)).find((text) => text !== undefined);
+  }
+
+  notes(calendarOffset: number | undefined): readonly string[] {
+    return this.#router.running.flatMap((runner) => runner.notes(calendarOffset));
   }
 
   gauges(now: number = 0, calendarOffset?: number): readonly Gauge[] {

@@ -87,7 +87,8 @@ export class Router implements Executor, Machines {
 
   access(kind: CallKind, call: Call | undefined): CallAccess {
     if (call === undefined) return { needs: ["admin"], grows: kind === "command" };
-    const access = accessOf(kind, call, this.#versionsFor(call));
+    const runner = this.all.get(call.machine);
+    const access = accessOf(kind, call, this.#versionsFor(call), runner?.isUsers ? runner.faults : undefined);
     const additions = this.find(call.machine)?.calls.lastAdditions.get(call.name);
     return additions === undefined ? access : { ...access, additions };
   }

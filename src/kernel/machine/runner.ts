@@ -64,14 +64,18 @@ export class MachineRunner extends MachineInstance {
     return this.isUsers && this.parts.snapshot === undefined;
   }
 
-  get problem(): string | undefined {
+  problem(hidesErrors: boolean): string | undefined {
     if (this.missingTable !== undefined) return this.missingTable;
     const { whyHeld } = this.ticks;
     if (whyHeld !== undefined) return `the ticks of machine "${this.name}" wait ${whyHeld}`;
     // Reading the deadline clears the reported problem of a tick that is no longer due. Only a primary reads it
     // otherwise.
     if (this.ticks.hasFailed) this.nextDeadline(0);
-    return this.faults.hooks.problem(this.name);
+    return this.faults.hooks.problem(this.name, hidesErrors);
+  }
+
+  notes(calendarOffset: number | undefined): string[] {
+    return this.isUsers ? this.ticks.check.notes(this.name, () => this.nextDeadline(calendarOffset)) : [];
   }
 
   callee(command: string): Callee | undefined {

@@ -13,7 +13,14 @@ export interface NamePattern {
 }
 
 /** One right that a call needs. */
-export type Need = "admin" | (NamePattern & { readonly machine: string; readonly mode: "read" | "write" });
+export type Need =
+  | "admin"
+  | (NamePattern & {
+      readonly machine: string;
+      readonly mode: "read" | "write";
+      /** Whether the right to any one name of the machine will do. */
+      readonly isAnyName?: true;
+    });
 
 /** Memory above the quota, for commands without which a full cluster could not go on. */
 export interface Reserve {
@@ -42,7 +49,28 @@ export interface CallAccess {
    * machine. The text comes from the schema library, so it must never enter the replicated state.
    */
   readonly invalid?: { readonly machine: string; readonly text: string };
+  /** Set if a declaration of the call fails, so that `needs` is the admin right. It quotes no exception. */
+  readonly mistake?: string;
+  /** For a user's machine with versions that wait: what the call needs if none after `version` runs, oldest first. */
+  readonly earlier?: {
+    readonly machine: string;
+    readonly upTo: readonly {
+      readonly version: number;
+      readonly needs: readonly Need[];
+      readonly isInvalid: boolean;
+    }[];
+  };
 }
+
+/** The versions that this node holds back, and to which the cluster therefore cannot switch. */
+export interface HeldVersions {
+  /** The machine's last version that is not held, or `Infinity`. `undefined` on a node that is not a member. */
+  limitOf(machine: string): number | undefined;
+  /** Puts off the machine's switch, though not the rise of `limitOf`, until the returned function is called. */
+  prolong(machine: string): () => void;
+}
+
+export const NOTHING_HELD: HeldVersions = { limitOf: () => Number.POSITIVE_INFINITY, prolong: () => () => {} };
 
 /** The names of each machine that a caller may read. */
 export type ReadScope = (machine: string) => readonly NamePattern[];

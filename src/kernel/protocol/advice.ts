@@ -12,3 +12,6 @@ export const FIND_THE_DATA: string =
 export const REPLACE_THE_DATA: string =
   'check with "viewstamp status" that the other nodes are serving, and so have the data. Only then start this node ' +
   "with an empty data directory (keep the old one)";
+
+/** Replaces the text of an exception for a caller that lacks a right, because it may quote other users' data. */
+export const SEE_THE_LOG = "the node's log has the error";

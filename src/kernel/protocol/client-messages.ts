@@ -108,6 +108,8 @@ export interface KeepAlive {
 export interface AskStatus {
   readonly type: "askStatus";
   readonly xid: number;
+  /** Leaves out what machines have thrown. The node sets it for a caller that lacks a right; it is never sent. */
+  readonly hidesErrors?: boolean | undefined;
 }
 
 /** An operator's change of membership; answered by `changed` once a view with it is decided. */
@@ -187,7 +189,7 @@ export interface Authenticated {
 /**
  * What a machine threw on this node, sent directly before the `reply` or `answer` that says
  * `MachineFailed`. The text differs between engines, so it is not replicated, and a reply that is sent again may come
- * without it.
+ * without it. Only a client with every right gets it.
  */
 export interface Thrown {
   readonly type: "thrown";

@@ -321,8 +321,10 @@ export interface MachineResults {
 
 /** For `status` and the warnings of a node. */
 export interface MachineMonitoring {
-  /** Describes a hook, such as `tick`, that threw when it was last called. */
-  problem(): string | undefined;
+  /** Describes a hook, such as `tick`, that threw when it was last called. `hidesErrors` leaves out what it threw. */
+  problem(hidesErrors?: boolean): string | undefined;
+  /** Describes the deadlines that will never come. Never throws, changes nothing. */
+  notes(calendarOffset: number | undefined): readonly string[];
   /** The machines' figures, each named `MACHINE.NAME`. Never throws, changes nothing. */
   gauges(now?: number, calendarOffset?: number): readonly Gauge[];
   timeWith(stopwatch: Stopwatch): void;

@@ -6,6 +6,7 @@
 import type { Security } from "../auth/security.ts";
 import type { Config } from "../config/config.ts";
 import type { AnyMachine } from "../machine/definition.ts";
+import type { HeldVersions } from "../protocol/access.ts";
 import type { ClusterInfo } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { ErrorCode } from "../protocol/errors.ts";
@@ -49,6 +50,7 @@ export interface CoreLike extends CoreProgress {
    */
   clusterId(mustBeDurable: boolean): ClusterId | undefined;
   clusterInfo(): ClusterInfo;
+  readonly heldVersions?: HeldVersions;
   readonly config?: Pick<Config, "view" | "addresses" | "suspicions">;
   readonly state?: Pick<ReplicatedState, "sessions" | "applied" | "versions">;
 }

@@ -5,7 +5,7 @@
 import type { Security } from "../auth/security.ts";
 import type { WebAccess } from "../auth/web-access.ts";
 import type { AnyMachine } from "../machine/definition.ts";
-import type { ReadScope } from "../protocol/access.ts";
+import type { HeldVersions, ReadScope } from "../protocol/access.ts";
 import type { ClusterInfo, NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { Rejection } from "../protocol/hello.ts";
@@ -67,12 +67,13 @@ export interface HttpNode {
   /** Takes a connection as if the listener had accepted it. */
   accept(connection: Connection): ConnectionHandler;
   readonly access: MachineIntake["access"];
+  heldVersions(): HeldVersions;
   /** Counts a request against `maxClients`, until the returned function is called. */
   admitRequest(): (() => void) | Rejection;
   /** Counts a refused request. */
   readonly refused: Metrics["refused"];
-  /** Resolves to `undefined` while the node starts or stops. */
-  inspect(): Promise<Inspection | undefined>;
+  /** Resolves to `undefined` while the node starts or stops. `hidesErrors` is as in `AskStatus`. */
+  inspect(hidesErrors?: boolean): Promise<Inspection | undefined>;
 }
 
 /** Creates the handler for a node's HTTP requests. */

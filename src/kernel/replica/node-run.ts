@@ -5,6 +5,7 @@
 
 import { webAccessOf } from "../auth/web-access.ts";
 import { isBuiltIn } from "../machine/built-in.ts";
+import { type HeldVersions, NOTHING_HELD } from "../protocol/access.ts";
 import type { AskStatus, ClusterInfo, NodeStatus, Query, ServerMessage } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
@@ -105,8 +106,10 @@ export class NodeRun {
   }
 
   /** Answers `undefined` if the node is not running or stops before it can answer. */
-  askStatus(answer: (status: NodeStatus | undefined) => void): void {
-    this.#ask({ type: "askStatus" }, (message) => answer(message?.type === "status" ? message.status : undefined));
+  askStatus(answer: (status: NodeStatus | undefined) => void, hidesErrors: boolean = false): void {
+    this.#ask({ type: "askStatus", hidesErrors }, (message) =>
+      answer(message?.type === "status" ? message.status : undefined),
+    );
   }
 
   /** `undefined` unless this node is a serving primary, because the state of any other may be behind. */
@@ -161,6 +164,10 @@ export class NodeRun {
       signal: this.#ending.signal,
     };
     return awaited(this.setup.transport.listen(this.#listenAt, (connection) => this.accept(connection), options));
+  }
+
+  get heldVersions(): HeldVersions {
+    return this.#wiring?.core.heldVersions ?? NOTHING_HELD;
   }
 
   clusterInfo(): ClusterInfo | undefined {

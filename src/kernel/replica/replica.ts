@@ -95,10 +95,10 @@ export class ReplicaDriver implements RunOwner {
   httpNode(): HttpNode {
     const { id, listen, advertise, security, environment, transport, cluster, machines = [], options } = this.#setup;
     const refused: HttpNode["refused"] = (code) => this.run.monitor.metrics.refused(code);
-    const inspect = (): Promise<Inspection | undefined> =>
+    const inspect = (hidesErrors?: boolean): Promise<Inspection | undefined> =>
       new Promise((resolve) => {
         const run = this.run;
-        run.askStatus((status) => resolve(status && run.monitor.inspect(status, environment.now())));
+        run.askStatus((status) => resolve(status && run.monitor.inspect(status, environment.now())), hidesErrors);
       });
     const local: HttpNode["local"] = {
       query: (body, scope) => this.run.local.query(body, scope),
@@ -115,6 +115,7 @@ export class ReplicaDriver implements RunOwner {
       clusterInfo: () => this.run.clusterInfo(),
       accept: (connection) => this.run.accept(connection),
       access: (kind, body) => this.run.machine.access(kind, body),
+      heldVersions: () => this.run.heldVersions,
       admitRequest: () => this.run.admitRequest(),
     };
   }

@@ -2,6 +2,7 @@
  * The components of a running node, and how they are connected.
  * @module
  */
+import { NOTHING_HELD } from "../protocol/access.ts";
 import type { ClusterInfo, ServerMessage } from "../protocol/client-messages.ts";
 import { encodePeerFrames, sharedPeerFrames } from "../protocol/codec/wire-peer.ts";
 import type { ObservedMachine } from "../protocol/machine.ts";
@@ -102,7 +103,13 @@ export class Wiring {
       {
         ...{ outgoing, intake: this.#intake, unread, accept },
         ...{ maxClients, maxOpenFiles, maxBodyBytes: options.maxBodyBytes, maxFrameMessages, maxQueuedBytes },
-        guard: security && { security, environment, machine, clusterId: () => core.clusterId(false) },
+        guard: security && {
+          security,
+          environment,
+          machine,
+          held: core.heldVersions ?? NOTHING_HELD,
+          clusterId: () => core.clusterId(false),
+        },
         anonymousPeers: () => mesh.anonymous(),
         relayed: () => relay.count,
         completed: (status) => {

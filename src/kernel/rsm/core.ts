@@ -19,7 +19,9 @@
  *    backup.
  * @module
  */
+
 import { Config } from "../config/config.ts";
+import type { HeldVersions } from "../protocol/access.ts";
 import type { ClientMessage, ClusterInfo, NodeStatus } from "../protocol/client-messages.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { assert, ViewstampError } from "../protocol/errors.ts";
@@ -166,6 +168,10 @@ export class Core {
     return this.#node.state;
   }
 
+  get heldVersions(): HeldVersions {
+    return this.#node.readiness.hold;
+  }
+
   get commit(): number {
     return this.#node.log.commit;
   }
@@ -222,10 +228,19 @@ export class Core {
     return clusterInfoOf(this.config, this.#isViewServing);
   }
 
-  status(): NodeStatus {
+  status(hidesErrors: boolean = false): NodeStatus {
     const active = !this.isDiverged && (this.acceptsRequests || this.#follower?.isCaughtUp === true);
     const writingMs = this.durability.stalledMs(this.#now);
-    const status = statusOf(this.#node, this.#start, this.role, active, this.#now, writingMs, this.#receiver);
+    const status = statusOf(
+      this.#node,
+      this.#start,
+      this.role,
+      active,
+      this.#now,
+      writingMs,
+      this.#receiver,
+      hidesErrors,
+    );
     if (this.#role.kind !== "primary") return status;
     const { leadership, serving, clocks } = this.#role;
     const notes = [...(status.notes ?? []), ...(leadership.isActive ? clocks.notes(this.#now) : [])];
@@ -427,7 +442,7 @@ export class Core {
   #onClient(client: number, message: ClientMessage, now: number): void {
     // The status waits for no write, because a node whose disk hangs must answer too.
     if (message.type === "askStatus")
-      return this.output.answer(client, { type: "status", xid: message.xid, status: this.status() });
+      return this.output.answer(client, { type: "status", xid: message.xid, status: this.status(message.hidesErrors) });
     if (message.type === "query" && message.consistency === "local") {
       // The read should see the committed entries that still wait for a full batch.
       this.#follower?.continued();

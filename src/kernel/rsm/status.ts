@@ -4,6 +4,7 @@
  */
 
 import type { Config } from "../config/config.ts";
+import { SEE_THE_LOG } from "../protocol/advice.ts";
 import type { ClusterInfo, NodeStatus } from "../protocol/client-messages.ts";
 import type { Gauge } from "../protocol/machine.ts";
 import type { MemoryUse } from "../protocol/machine-memory.ts";
@@ -38,10 +39,12 @@ export function statusOf(
   now: number,
   writingMs: number,
   receiver: SnapshotReceiver,
+  hidesErrors: boolean,
 ): NodeStatus {
   const { config, log, state } = node;
   const { view, self } = config;
   const { status: hold, outages } = node.readiness.hold;
+  const notes = [...outages, ...state.machine.notes(state.calendarOffset)];
   const memory = state.machine.memory.uses();
   const pending = withoutSystem(withoutPassive(state.machine.supported, state.machine.passive)).filter(
     ({ name }) => versionOf(state.versions, name) === 0,
@@ -67,14 +70,16 @@ export function statusOf(
     snapshotPauseMs: node.snapshots.longestPauseMs.copy,
     restorePauseMs: node.snapshots.longestPauseMs.restore,
     trouble:
-      stateProblem(node, receiver) || hangText(writingMs, node.options.suspectMs) || quarantineText(node, setAside),
+      stateProblem(node, receiver, hidesErrors) ||
+      hangText(writingMs, node.options.suspectMs) ||
+      quarantineText(node, setAside),
     machines: withoutSystem(state.versions).map((running) => ({
       ...running,
       able: versionsOf(node.state.machine.supported, running.name),
     })),
     ...(pending.length > 0 && { pendingMachines: pending.map(({ name }) => name) }),
     ...(hold && { hold }),
-    ...(outages.length > 0 && { notes: outages }),
+    ...(notes.length > 0 && { notes }),
     gauges: gaugesOf(node, now, memory),
     ...(memory.length > 0 && { memory }),
     ...(node.results.divergence && { divergence: node.results.divergence }),
@@ -101,16 +106,22 @@ function gaugesOf(
 /** A learner that has begun this many snapshot transfers without finishing one is reported. */
 const MANY_TRANSFERS = 3;
 
-function stateProblem({ snapshots, readiness, results, state }: Components, receiver: SnapshotReceiver): string {
+function stateProblem(
+  { snapshots, readiness, results, state }: Components,
+  receiver: SnapshotReceiver,
+  hidesErrors: boolean,
+): string {
+  const shown = (error: string): string => (hidesErrors ? SEE_THE_LOG : error);
   if (snapshots.policy.failure !== "")
-    return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${snapshots.policy.failure}`;
-  if (receiver.failure !== "") return `it cannot restore the snapshot that the primary sent: ${receiver.failure}`;
+    return `it cannot take a snapshot, so its log keeps growing on disk and in memory: ${shown(snapshots.policy.failure)}`;
+  if (receiver.failure !== "")
+    return `it cannot restore the snapshot that the primary sent: ${shown(receiver.failure)}`;
   if (results.divergence?.repaired === false) return divergedText(results.divergence, state.machine.knownFault());
   if (receiver.transfersStarted >= MANY_TRANSFERS)
     return `it has started ${receiver.transfersStarted} snapshot transfers without catching up: writes arrive faster than it can load them, or its connections keep breaking`;
   return readiness.hasFailed
     ? "it cannot upgrade its machines because migrate or an index fails, or a state is too large; its log output has the error"
-    : (state.machine.problem() ?? "");
+    : (state.machine.problem(hidesErrors) ?? "");
 }
 
 function hangText(writingMs: number, suspectMs: number): string {

@@ -9,7 +9,7 @@ import { parseInput, replicatedIssueText } from "../../kernel/machine/input.ts";
 import { type Executor, tryDecodeCall } from "../../kernel/machine/interceptor.ts";
 import type { Participants } from "../../kernel/machine/participants.ts";
 import { NO_DATE } from "../../kernel/machine/runner/calls.ts";
-import type { CallAccess } from "../../kernel/protocol/access.ts";
+import type { CallAccess, Need } from "../../kernel/protocol/access.ts";
 import { type Call, decodeReply, encodeReply } from "../../kernel/protocol/calls.ts";
 import { MachineError } from "../../kernel/protocol/errors.ts";
 import type { Applied, EntryContext, Notice } from "../../kernel/protocol/machine.ts";
@@ -102,9 +102,15 @@ export function accessOfJobCall(machines: Executor, { input }: Call): CallAccess
   // An invalid call changes nothing, and its schema is no secret.
   if (!v.is(jobCallSchema, input)) return { needs: [], grows: false };
   const access = machines.access("command", tryDecodeCall(input.body));
+  const queue: Need = { machine: JOBS, mode: "write", name: input.step.queue, isPrefix: false };
+  const withQueue = <One extends Pick<CallAccess, "needs">>(one: One): One => ({
+    ...one,
+    needs: [queue, ...one.needs],
+  });
+  const { earlier } = access;
   return {
-    ...access,
-    needs: [{ machine: JOBS, mode: "write", name: input.step.queue, isPrefix: false }, ...access.needs],
+    ...withQueue(access),
+    ...(earlier && { earlier: { ...earlier, upTo: earlier.upTo.map(withQueue) } }),
     ...(!access.grows && { grows: true, reserve: WORK_RESERVE }),
   };
 }

@@ -5,16 +5,10 @@
  */
 
 import { expiredText, type Principal, subjectOf } from "../../../kernel/auth/credentials.ts";
-import {
-  forbiddenText,
-  invalidInputText,
-  missingRight,
-  namedSubjectText,
-  quoted,
-  type Right,
-  readScope,
-} from "../../../kernel/auth/rights.ts";
+import { forbiddenText, namedSubjectText, quoted, type Right, readScope } from "../../../kernel/auth/rights.ts";
+import { verdictOn } from "../../../kernel/auth/verdict.ts";
 import { type ClientCore, type CommandOptions, FORWARDED_FOR } from "../../../kernel/client/contract.ts";
+import { withoutThrown } from "../../../kernel/client/session/outcome.ts";
 import type { CallKind } from "../../../kernel/machine/access.ts";
 import { isBuiltIn } from "../../../kernel/machine/built-in.ts";
 import type { AnyMachine } from "../../../kernel/machine/definition.ts";
@@ -55,6 +49,7 @@ export class ApiCaller {
   readonly #release: () => void;
   /** The parameter `subject`. */
   #namedSubject: string | undefined;
+  #allowSwitch: (() => void) | undefined;
   #holders = 0;
   #reservedBytes = 0;
   /** The batch has read and counted it. */
@@ -80,6 +75,7 @@ export class ApiCaller {
     }
     this.#release = () => {
       admitted();
+      this.#endProlonging();
       upstream.requestMemory.release(this.#reservedBytes);
     };
   }
@@ -200,13 +196,24 @@ export class ApiCaller {
     if (principal === undefined) return body;
     const expired = this.#expiry();
     if (expired !== undefined) throw expired;
-    const access = this.node.access(kind, body);
-    const missing = missingRight(principal.rights, access.needs);
-    if (missing === undefined) return body;
-    const invalid = invalidInputText(principal.rights, access);
-    if (invalid !== undefined) throw invalidInput(invalid);
-    this.node.refused("FORBIDDEN");
-    throw new ViewstampError("Forbidden", forbiddenText(principal.subject, missing));
+    const held = this.node.heldVersions();
+    const verdict = verdictOn(principal, this.node.access(kind, body), held);
+    // The primary does not check again, so the switch must wait for this call.
+    if (verdict.type === "whileHeld") this.#allowSwitch ??= held.prolong(verdict.machine);
+    if (verdict.type !== "refused") return body;
+    if (verdict.code === "INVALID") throw invalidInput(verdict.text);
+    this.node.refused(verdict.code);
+    throw new ViewstampError(verdict.code === "BUSY" ? "Busy" : "Forbidden", verdict.text);
+  }
+
+  /** The node calls with every right, so its errors may say more than this caller may know. */
+  shown<Failure>(error: Failure): Failure | ViewstampError {
+    return this.#hasEveryRight ? error : withoutThrown(error);
+  }
+
+  #endProlonging(): void {
+    this.#allowSwitch?.();
+    this.#allowSwitch = undefined;
   }
 
   mayWriteSome(machine: string): boolean {
@@ -340,13 +347,15 @@ export class ApiCaller {
       const isCommit = machine === SYSTEM_MACHINE;
       // The node calls as an administrator, so the primary may have named a queue that this caller may not read.
       if (error instanceof ViewstampError && !this.#hasEveryRight) error.message = withoutQueue(error.message);
-      if (error instanceof ViewstampError) throw reworded(error, isCommit ? name : `${machine}.${name}`);
+      if (error instanceof ViewstampError) throw reworded(this.shown(error), isCommit ? name : `${machine}.${name}`);
       if (!(error instanceof MachineError)) throw error;
       throw (
         gatewayError(error.code as GatewayRefusal) ??
         (isCommit ? commitErrorOf(error) : this.machine(machine).client?.errorOf?.(error)) ??
         error
       );
+    } finally {
+      this.#endProlonging();
     }
   }
 

@@ -114,7 +114,7 @@ export abstract class EventStream {
       yield* this.events();
     } catch (error) {
       this.letGo();
-      yield encoded(errorEvent(errorBody(error)));
+      yield encoded(errorEvent(errorBody(this.caller.shown(error))));
     }
   }
 }

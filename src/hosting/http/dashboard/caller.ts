@@ -93,7 +93,7 @@ export class Caller {
   }
 
   async inspect(): Promise<Inspection> {
-    const inspection = await this.node.inspect();
+    const inspection = await this.node.inspect(!this.may("admin"));
     if (inspection === undefined) throw notRunning();
     return {
       ...inspection,

@@ -8,15 +8,15 @@ import type { Thrown } from "../../protocol/client-messages.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
 import type { ClientService, Rewording } from "../service.ts";
 
+const THREW = "the machine threw ";
+const THREW_SOMETHING = `${THREW}an error that is not a MachineError; each node logs the details`;
+
 /**
  * The text in a reply is hashed and cannot change, so the client rewords it. Text that does not match is shown as it
  * is.
  */
 const REWORDINGS: readonly Rewording[] = [
-  [
-    /^the machine threw something other than a MachineError.*/,
-    "the machine threw an error that is not a MachineError; each node logs the details",
-  ],
+  [/^the machine threw something other than a MachineError.*/, THREW_SOMETHING],
   [/^the bytes are no call of a machine$/, "the request is not a valid machine call"],
   [/^the cluster runs no machine (.*)/, "the cluster does not run a machine named $1"],
   [/^the reply has more than (\d+) bytes$/, "the reply is larger than $1 bytes; return less, or raise maxBodyBytes"],
@@ -51,9 +51,17 @@ export function outcomeOf(
   if (reply.type === "refused") throw new MachineError(reply.code, reply.data);
   const hasFailed = reply.code === "MachineFailed";
   const cause = hasFailed && thrown !== undefined ? errorOf(thrown) : undefined;
-  const text = cause === undefined ? reworded(reply.text, services) : `the machine threw ${String(cause)}`;
+  const text = cause === undefined ? reworded(reply.text, services) : THREW + String(cause);
   // Changes that a command made before it failed stay in the state.
   throw new ViewstampError(reply.code, `${what}: ${text}`, { cause, outcomeUnknown: isCommand && hasFailed });
+}
+
+/** The error as a caller without every right would have got it. What a machine throws may quote anything in its state. */
+export function withoutThrown<Failure>(error: Failure): Failure | ViewstampError {
+  if (!(error instanceof ViewstampError) || error.code !== "MachineFailed" || error.cause === undefined) return error;
+  const { code, message, data, outcomeUnknown } = error;
+  const at = message.indexOf(THREW);
+  return at < 0 ? error : new ViewstampError(code, message.slice(0, at) + THREW_SOMETHING, { data, outcomeUnknown });
 }
 
 function reworded(text: string, services: readonly ClientService[]): string {

@@ -11,6 +11,8 @@ import { isThenable } from "../thenable.ts";
 export class Faults {
   readonly hooks: HookFailures = new HookFailures();
   readonly #machine: string;
+  /** How often each declaration has failed. The definition bounds their number. */
+  readonly #declarations: Map<string, number> = new Map();
   readonly #trace: MachineHooks["trace"];
 
   constructor(machine: string, trace: MachineHooks["trace"]) {
@@ -49,6 +51,13 @@ export class Faults {
       const why = cause instanceof Error ? `: ${cause.message}` : "";
       throw new ViewstampError("MachineFailed", `${where} of machine "${this.#machine}" failed${why}`, { cause });
     }
+  }
+
+  /** Any caller can repeat such a failure, so only numbers 1, 2, 4, 8 and so on are reported. */
+  declarationFailed(where: string, error: unknown): void {
+    const count = (this.#declarations.get(where) ?? 0) + 1;
+    this.#declarations.set(where, count);
+    if (Number.isInteger(Math.log2(count))) this.report(where, undefined, error);
   }
 
   report(where: string, viewstamp: Viewstamp | undefined, error: unknown): void {

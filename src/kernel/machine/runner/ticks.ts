@@ -3,11 +3,16 @@
  * @module
  */
 import type { EntryContext, Notice, Tick, TickNeed } from "../../protocol/machine.ts";
+
+import { DeadlineCheck } from "./deadline-check.ts";
 import type { MachineInstance } from "./instance.ts";
 import { beginStep, handlersDate, openOutbox, runChangingHook, runReadingHook } from "./steps.ts";
 
 export class Ticks {
+  readonly check: DeadlineCheck;
   readonly #machine: MachineInstance;
+  /** The replicated time of the last tick entry, due or not. */
+  #lastEntryAt = 0;
   /** The replicated time of the last call of `tick`. */
   #tickedAt = 0;
   /** Whether the deadline has been in the past ever since that call. */
@@ -15,6 +20,7 @@ export class Ticks {
 
   constructor(machine: MachineInstance) {
     this.#machine = machine;
+    this.check = new DeadlineCheck(machine.faults);
   }
 
   get hasFailed(): boolean {
@@ -31,6 +37,7 @@ export class Ticks {
   execute(context: EntryContext, tick: Tick): readonly Notice[] {
     const machine = this.#machine;
     const { parts } = machine;
+    this.#lastEntryAt = context.now;
     if (context.viewstamp.seqno === 1) machine.beginAt(handlersDate(context));
     if (tick.kind === "quota") return this.#freeQuota(context, tick.body);
     if (tick.kind === "uptime") parts.countDowntime?.(machine.state, tick.downtimeMs, tick.uptime);
@@ -89,16 +96,22 @@ export class Ticks {
   /** The earlier of the machine's two deadlines, in replicated time. */
   #ownDeadline(calendarOffset: number | undefined, context?: EntryContext): number | undefined {
     if (this.#machine.parts.tick === undefined || this.#machine.lacksDate(calendarOffset)) return undefined;
-    const due = this.#deadline("deadline", context);
-    const date = this.#deadline("calendarDeadline", context);
+    const due = this.#deadline("deadline", calendarOffset, context);
+    const date = this.#deadline("calendarDeadline", calendarOffset, context);
     const first = Math.min(due, date - (calendarOffset ?? 0));
     return first === Number.POSITIVE_INFINITY || this.whyHeld !== undefined ? undefined : first;
   }
 
-  #deadline(hook: "deadline" | "calendarDeadline", context: EntryContext | undefined): number {
-    const { parts, faults } = this.#machine;
+  #deadline(
+    hook: "deadline" | "calendarDeadline",
+    calendarOffset: number | undefined,
+    context: EntryContext | undefined,
+  ): number {
+    const { parts, faults, isUsers, step } = this.#machine;
     const read = (): unknown => runReadingHook(this.#machine, (state) => parts[hook]?.(state), context);
-    return finiteOrNever(parts[hook] && faults.guardHook(hook, undefined, read));
+    const time = parts[hook] && faults.guardHook(hook, undefined, read);
+    if (isUsers) this.check.saw(hook, time, Math.max(this.#lastEntryAt, step.now), calendarOffset);
+    return finiteOrNever(time);
   }
 }
 

@@ -3,18 +3,13 @@
  * decided during execution, and replicas with different settings still agree (docs/operations/security.md).
  * @module
  */
+
 import { expiredText, NO_CREDENTIAL, type Principal, subjectOf } from "../../auth/credentials.ts";
-import {
-  forbiddenText,
-  invalidInputText,
-  missingRight,
-  namedSubjectText,
-  quoted,
-  readScope,
-} from "../../auth/rights.ts";
+import { namedSubjectText, quoted, readScope } from "../../auth/rights.ts";
 import type { Security } from "../../auth/security.ts";
 import { OwnedSessions } from "../../auth/sessions.ts";
-import type { CallAccess, ReadScope } from "../../protocol/access.ts";
+import { verdictOn } from "../../auth/verdict.ts";
+import type { CallAccess, HeldVersions, ReadScope } from "../../protocol/access.ts";
 import type {
   Authenticate,
   ClientMessage,
@@ -32,6 +27,7 @@ export interface GuardOptions {
   readonly security: Security;
   readonly environment: Environment;
   readonly machine: Pick<MachineIntake, "access">;
+  readonly held: HeldVersions;
   readonly clusterId: () => ClusterId | undefined;
 }
 
@@ -75,6 +71,8 @@ export class ClientGuard {
    * a ticket.
    */
   #adopting: KeepAlive | undefined;
+  /** By machine: the last version that may run the calls which this client was allowed. */
+  #allowedUpTo: Map<string, number> | undefined;
   #expiry: Timer | undefined;
   #isVerifying = false;
   #isClosed = false;
@@ -104,6 +102,12 @@ export class ClientGuard {
     return caller !== undefined && expiredText(caller.principal, this.#options.environment.wallNow()) !== undefined;
   }
 
+  /** Whether a call was allowed only because of a hold that has ended since. It may still wait somewhere in the node. */
+  get hasOutlivedHold(): boolean {
+    const { held } = this.#options;
+    return this.#allowedUpTo?.entries().some(([machine, version]) => held.limitOf(machine) !== version) ?? false;
+  }
+
   /** What the client may read; `undefined` means everything. */
   get scope(): ReadScope | undefined {
     return this.#caller?.scope;
@@ -121,12 +125,9 @@ export class ClientGuard {
     const refusal = "session" in message ? this.#checkSession(caller, message) : undefined;
     if (refusal !== undefined || scope === undefined) return refusal;
     if (namesSubject) return { code: "FORBIDDEN", text: namedSubjectText(principal.subject) };
-    const access = this.#accessOf(message);
-    const missing = missingRight(principal.rights, access.needs);
-    if (missing === undefined) return undefined;
-    const invalid = invalidInputText(principal.rights, access);
-    if (invalid !== undefined) return { code: "INVALID", text: invalid };
-    return { code: "FORBIDDEN", text: forbiddenText(principal.subject, missing) };
+    const verdict = verdictOn(principal, this.#accessOf(message), this.#options.held);
+    if (verdict.type === "whileHeld") (this.#allowedUpTo ??= new Map()).getOrInsert(verdict.machine, verdict.version);
+    return verdict.type === "refused" ? { code: verdict.code, text: verdict.text } : undefined;
   }
 
   presentTicket({ session, ticket }: SessionTicket): void {

@@ -157,7 +157,8 @@ export class Clients {
   /** Takes a command that leaves the intake. It may have waited there, so its deadline is checked only now. */
   pass(command: Command): void {
     const client = this.#sinks.get(command.client);
-    if (!(client instanceof Client && client.refusesAsLate(command.message))) this.#options.accept(command);
+    if (client instanceof Client && (client.closesAfterHold() || client.refusesAsLate(command.message))) return;
+    this.#options.accept(command);
   }
 
   forget(client: Client): void {
@@ -226,6 +227,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
   session: Viewstamp | undefined;
   readonly #outbox: Outbox<ServerMessage>;
   readonly #guard: ClientGuard | undefined;
+  readonly #close: (reason: string) => void;
   readonly #isUrgent: boolean;
   readonly #deadline: Deadline | undefined;
   readonly #subscriptions: ConnectionSubscriptions;
@@ -240,6 +242,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
     this.#isUrgent = hello.urgent === true;
     this.#deadline = hello.deadline;
     this.#clients = clients;
+    this.#close = (reason) => control.end(reason, false);
     this.#options = options;
     this.#outbox = new Outbox({
       connection,
@@ -254,10 +257,13 @@ class Client implements Endpoint, Sink<ServerMessage> {
       toClient: send,
     });
     if (options.guard !== undefined) {
-      const close = (reason: string): void => control.end(reason, false);
       const rightsChanged = (): void => this.#subscriptions.revoke("the client's rights have changed");
       const needsNoProof = hasDirectoryAccess(connection);
-      this.#guard = new ClientGuard(options.guard, { send, close, rightsChanged, needsNoProof }, principal);
+      this.#guard = new ClientGuard(
+        options.guard,
+        { send, close: this.#close, rightsChanged, needsNoProof },
+        principal,
+      );
     } else if (hello.authentication !== undefined) this.#ignoreCredential(0);
   }
 
@@ -289,6 +295,10 @@ class Client implements Endpoint, Sink<ServerMessage> {
    * client retries. The client is not disconnected, because it would only ask for the same answers again.
    */
   push(message: ServerMessage): void {
+    // An exception's text may quote anything that the handler has seen.
+    if (message.type === "thrown" && this.#guard?.scope !== undefined) return;
+    const showsState = message.type === "answer" || message.type === "published" || message.type === "pong";
+    if (showsState && this.closesAfterHold()) return;
     this.#guard?.beforeAnswer(message);
     if (message.type === "opened") this.session = message.session;
     if (message.type === "status") {
@@ -305,6 +315,13 @@ class Client implements Endpoint, Sink<ServerMessage> {
     if (bytes > SHORT_BYTES && !this.#hasCapacity(bytes))
       this.#refuse(message as Reply | Answer | Published, TOO_MUCH_UNREAD);
     else this.send(message, bytes);
+  }
+
+  /** Drops the calls that may not reach the next version. The client sends them again, and they are checked again. */
+  closesAfterHold(): boolean {
+    if (this.#guard?.hasOutlivedHold !== true) return false;
+    this.#close("the rights that this client's calls need have changed");
+    return true;
   }
 
   /** A skip and the end of the session change no machine's data, so they are never late. */
@@ -344,6 +361,7 @@ class Client implements Endpoint, Sink<ServerMessage> {
     if (message.type === "keepAlive") this.session = message.session;
     const scope = guard?.scope;
     if (message.type === "open" && this.#isUrgent && scope === undefined) message = { ...message, isUrgent: true };
+    if (message.type === "askStatus" && scope !== undefined) message = { ...message, hidesErrors: true };
     const subject = guard?.callSubject;
     const hasCaller = scope !== undefined || subject !== undefined || named !== undefined;
     const checked = hasCaller && isCall(message) ? { ...message, scope, subject, ...named } : message;

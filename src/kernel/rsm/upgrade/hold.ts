@@ -3,6 +3,7 @@
  * nor promises a version that it holds (docs/internals/machine-upgrades.md).
  * @module
  */
+import type { HeldVersions } from "../../protocol/access.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
@@ -49,7 +50,7 @@ const REMINDER_MS = 60_000;
 /** The key, beside the first starts, of the time since which a node has been outside the view. */
 const ABSENCE = "absence";
 
-export class UpgradeHold {
+export class UpgradeHold implements HeldVersions {
   readonly #node: Dependencies;
   /** The built-in machines, in the versions up to which they switch at once by default. */
   readonly #floor: readonly MachineVersion[];
@@ -61,6 +62,10 @@ export class UpgradeHold {
   /** Monotonic times, so that setting the wall clock ends no wait. Empty before the first tick. */
   readonly #firstStarts: Map<string, number> = new Map();
   #limits: readonly Limit[] = [];
+  /** The limits whose time is not over. `#limits` also has those that are prolonged. */
+  #due: readonly Limit[] = [];
+  /** By machine: how many calls prolong its hold. */
+  readonly #prolonging: Map<string, number> = new Map();
   #allowed: readonly SupportedVersions[];
   #servesSince: number | undefined;
   #hasLogged = false;
@@ -79,6 +84,17 @@ export class UpgradeHold {
   /** The supported versions that are not held. It stays the same object until they change. */
   get allowed(): readonly SupportedVersions[] {
     return this.#allowed;
+  }
+
+  limitOf(machine: string): number | undefined {
+    if (!this.#node.config.isMember()) return undefined;
+    return this.#due.find(({ name }) => name === machine)?.version ?? Number.POSITIVE_INFINITY;
+  }
+
+  prolong(machine: string): () => void {
+    const add = (step: number): void => void this.#prolonging.set(machine, (this.#prolonging.get(machine) ?? 0) + step);
+    add(1);
+    return () => add(-1);
   }
 
   /** What to store. Another build stores its own keys or none, so a rollback begins the wait again. */
@@ -126,7 +142,12 @@ export class UpgradeHold {
     if (acceptors.every((one) => includesIdentity(members, one))) this.#firstStarts.delete(ABSENCE);
     else if (this.#firstStarts.size > 0 && !this.#firstStarts.has(ABSENCE)) this.#firstStarts.set(ABSENCE, at);
     // A learner promises nothing, and must be able to join a cluster that has switched.
-    const limits = config.isMember() && !sameVersions(state.versions, this.#newest) ? this.#limitsAt(at) : [];
+    this.#due = config.isMember() && !sameVersions(state.versions, this.#newest) ? this.#limitsAt(at) : [];
+    const prolonged = config.isMember() ? this.#limits.filter(({ name }) => this.#prolonging.get(name)) : [];
+    const limits =
+      prolonged.length === 0
+        ? this.#due
+        : this.#newest.flatMap(({ name }) => [...prolonged, ...this.#due].find((one) => one.name === name) ?? []);
     if (!sameVersions(limits, this.#limits)) this.#allowed = within(state.machine.supported, limits);
     this.#limits = limits;
   }

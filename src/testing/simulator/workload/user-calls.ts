@@ -30,6 +30,8 @@ export type SimulatedOutcome<Reply> =
 export interface CallFacts {
   /** The client's number, from 1. */
   readonly client: number;
+  /** The call's option `subject`, if it had one. */
+  readonly subject?: string;
   /** When the client made the call. */
   readonly madeMs: number;
   /** When the call settled, or `undefined` if it never did. */
@@ -121,11 +123,19 @@ export class CallLog {
     this.#open.delete(client);
   }
 
-  async write(client: number, machine: string, name: string, input: unknown, made: Promise<unknown>): Promise<void> {
+  async write(
+    client: number,
+    machine: string,
+    name: string,
+    input: unknown,
+    made: Promise<unknown>,
+    subject?: string,
+  ): Promise<void> {
     const open = this.#open.getOrInsertComputed(client, () => new Set());
     const madeMs = this.#now();
     const call: RecordedCall = {
       ...{ client, machine, name, input: copyOf(input), madeMs },
+      ...(subject !== undefined && { subject }),
       ...{ endedMs: undefined, outcome: "unknown" },
     };
     this.calls.push(call);
@@ -207,13 +217,13 @@ export class RecordingCore implements ClientCore {
 
   execute(machine: string, command: string, input: unknown, options?: CommandOptions): Promise<unknown> {
     const made = this.#core.execute(machine, command, input, options);
-    void this.#history.write(this.#client, machine, command, input, made);
+    void this.#history.write(this.#client, machine, command, input, made, options?.subject);
     return made;
   }
 
   ask(machine: string, query: string, input: unknown, options?: QueryOptions): Promise<unknown> {
     const made = this.#core.ask(machine, query, input, options);
-    void this.#history.write(this.#client, machine, query, input, made);
+    void this.#history.write(this.#client, machine, query, input, made, options?.subject);
     return made;
   }
 

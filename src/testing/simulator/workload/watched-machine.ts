@@ -55,6 +55,7 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
     changedNames: () => undefined,
     freeInSession: () => undefined,
     problem: () => undefined,
+    notes: () => [],
     knownFault: () => "",
     backingOff: () => [],
     digester: () => ({ chunk: () => {}, finish: () => [] }),
@@ -111,13 +112,13 @@ export function watchedMachine(node: NodeId, instance: Instance, all: UserMachin
 
     apply(command, session, context) {
       const take: Take = (machine, entry) => machine.apply(command, session, entry);
-      return step("apply", session, context, () => nameOf("command", command), take);
+      return step("apply", session, context, () => nameOf("command", command, context.subject), take);
     },
 
     query(query, now, asker, _onThrown, onTimeRead, calendarOffset, guessedOffset) {
       const ask = (machine: ReplicatedMachine): Uint8Array =>
         machine.query(query, now, asker, undefined, onTimeRead, calendarOffset, guessedOffset);
-      const what = (): string => nameOf("query", query);
+      const what = (): string => nameOf("query", query, asker?.subject);
       const before = all.mayEncode ? all.encoded(instance) : undefined;
       const reply = all.run(what, () => ask(own));
       if (before !== undefined && !areEqual(before, all.encoded(instance))) all.changedByQuery(what(), node);
@@ -168,10 +169,10 @@ function silent(notices: readonly Notice[]): Applied {
   return { reply: NOTHING, notices };
 }
 
-function nameOf(kind: "command" | "query", bytes: Uint8Array): string {
+function nameOf(kind: "command" | "query", bytes: Uint8Array, subject: string | undefined): string {
   try {
     const { machine, name, input } = decodeCall(bytes);
-    return `${kind} ${name}(${input === undefined ? "" : shown(input)}) of machine "${machine}"`;
+    return `${kind} ${name}(${input === undefined ? "" : shown(input)}) of machine "${machine}"${subject === undefined ? "" : ` for ${shown(subject)}`}`;
   } catch {
     return `a malformed ${kind}`;
   }

@@ -6,6 +6,7 @@
 
 import type { Command } from "../../../../kernel/client/commands.ts";
 import { isTransient } from "../../../../kernel/client/retry.ts";
+import { withoutThrown } from "../../../../kernel/client/session/outcome.ts";
 import { versionedInput } from "../../../../kernel/machine/call-version.ts";
 import { checkInput } from "../../../../kernel/machine/input.ts";
 import { encodeCall } from "../../../../kernel/protocol/calls.ts";
@@ -79,8 +80,9 @@ export class PendingCommand {
       })) as JournalPage;
     } catch (error) {
       if (isTransient(error)) throw error;
+      // The step's error is recorded, and every reader of the queue can see it.
       if (!(error instanceof MachineError && error.code === CALL_REFUSED))
-        return this.#take()?.reject(asOwnError(error, this.#command));
+        return this.#take()?.reject(asOwnError(withoutThrown(error), this.#command));
       const refusal = new MachineError(Object(error.data).code, Object(error.data).data);
       throw errorOf(refusal) ?? refusal;
     }
