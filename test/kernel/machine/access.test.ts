@@ -1,4 +1,5 @@
 // The rights and the free quota that a call needs, and listings under a read scope.
+import { locks } from "../../../src/services/locks/machine/machine.ts";
 import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -56,7 +57,7 @@ test("an undeclared, invalid or unknown call needs the whole machine", () => {
 });
 
 test("a declaration that fails, and a body that is not a call, need admin", () => {
-  for (const names of [() => JSON.parse("{"), () => [5], () => [{}], () => "x"])
+  for (const names of [() => JSON.parse("{"), () => [5], () => [{}], () => "x", () => Array(1)])
     assert.equal(accessTo(declaring({ names })).needs, ["admin"]);
   assert.equal(replicated(kv).access("query", new Uint8Array([0xd0])).needs, ["admin"]);
 });
@@ -71,7 +72,17 @@ test("before an upgrade a call needs what either version asks for", () => {
   const machine = replicated(declaring({ names: () => ["new"] }, { version: 2, previous, migrate: () => ({}) }));
   machine.begin([{ name: "m", version: 1 }]);
   const needs = [need("m", "write", "old"), need("m", "write", "new")];
-  assert.equal(machine.access("command", encodeCall("m", "run", "")), { needs, grows: true });
+  const earlier = { machine: "m", upTo: [{ version: 1, needs: needs.slice(0, 1), isInvalid: false }] };
+  assert.equal(machine.access("command", encodeCall("m", "run", "")), { needs, grows: true, earlier });
+});
+
+test("a command without names needs some write right, unless it is borrowed from a built-in machine", () => {
+  assert.equal(accessTo(declaring({ names: () => [] })).needs, [{ ...need("m", "write", "", true), isAnyName: true }]);
+  for (const version of [2, 3]) {
+    const own = defineMachine({ ...locks, name: "locks", version, previous: locks, migrate: (state) => state });
+    const { needs, invalid } = replicated(own).access("command", encodeCall("locks", "release", { name: "a", xid: 1, token: 1n }));
+    assert.equal([invalid, needs], [undefined, []]);
+  }
 });
 
 test("a listing gives each readable key once, in order, and stops at the end of each range", () => {

@@ -435,6 +435,7 @@ function callPaths(): Json {
           parameter("path", "machine", TEXT, "The machine's name."),
           parameter("path", "call", TEXT, "The name of the command or query."),
           parameter("query", "version", { ...WHOLE, minimum: 1 }, "The oldest machine version that may run the call."),
+          parameter("query", "subject", TEXT, "The user for whom a caller with every right makes the call."),
           ...retryParameters(),
         ],
         requestBody: json(ANY_VALUE),
