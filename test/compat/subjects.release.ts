@@ -22,8 +22,14 @@ const deskOf = ({ defineMachine, command, query }) =>
     name: "desk",
     version: 1,
     init: () => ({ count: 0 }),
-    commands: { add: command(v.any(), (state) => ++state.count), who: command(v.any(), (_state, _input, ctx) => ctx.subject) },
-    queries: { count: query(v.any(), ({ count }) => count), whose: query(v.any(), (_state, _input, ctx) => ctx.subject) },
+    commands: {
+      add: command(v.any(), (state) => ++state.count),
+      who: command(v.any(), (_state, _input, ctx) => ctx.subject),
+    },
+    queries: {
+      count: query(v.any(), ({ count }) => count),
+      whose: query(v.any(), (_state, _input, ctx) => ctx.subject),
+    },
   });
 
 const codeOf = (call: Promise<unknown>) => call.then(String, ({ code }) => code);
@@ -46,9 +52,16 @@ test("a mixed cluster takes no subject from a user, and 0.15.0 leaves a log with
     });
   const [user, admin] = [await credential("ada", ["desk:write:*"]), await credential("ops", ["admin"])];
   const connect = (release, presented: string) =>
-    release.connect({ cluster: Object.values(cluster), machine: deskOf(release), credential: presented, ...PATIENT_CLIENT });
+    release.connect({
+      cluster: Object.values(cluster),
+      machine: deskOf(release),
+      credential: presented,
+      ...PATIENT_CLIENT,
+    });
   const post = (id: string, presented: string, call: string) =>
-    new Api(cluster[id]!, presented).send(`POST /v1/machines/desk/${call}`, { body: 0 }).then(({ json }) => json?.code ?? json);
+    new Api(cluster[id]!, presented)
+      .send(`POST /v1/machines/desk/${call}`, { body: 0 })
+      .then(({ json }) => json?.code ?? json);
   try {
     for (const id of "abc") await start(id, old);
     await whole();
@@ -58,30 +71,32 @@ test("a mixed cluster takes no subject from a user, and 0.15.0 leaves a log with
     let count = 0;
     const serves = async (newId: string) => {
       for (const client of [ada, oldAda]) assert.is(await client.add(0), ++count);
-      for (const id of "abc") assert.equal([await post(id, user, "add"), await post(id, user, "count")], [++count, count]);
+      for (const id of "abc")
+        assert.equal([await post(id, user, "add"), await post(id, user, "count")], [++count, count]);
       for (const call of [ada.add, ada.count]) assert.is(await codeOf(call(0, { subject: "bob" })), "Forbidden");
       for (const call of [ops.who, ops.whose]) assert.is(await codeOf(call(0, { subject: "bob" })), "WrongMachine");
       assert.is(await post(newId, user, "add?subject=bob"), "Forbidden");
     };
 
-    await start("c", fresh, 0);
+    await start("b", fresh, 0);
     assert.is((await whole()).primary, "a");
-    await serves("c");
-    assert.is(await post("b", admin, "add?subject=bob"), "InvalidInput");
+    await serves("b");
+    assert.is(await post("c", admin, "add?subject=bob"), "InvalidInput");
 
+    // The smallest id takes over, so a new primary now has an old backup.
     await start("a", fresh, 0);
-    await whole();
-    await start("b", old);
-    assert.is.not((await whole()).primary, "b");
-    await ada.add(0).then(() => count++);
+    assert.is((await whole()).primary, "b");
     assert.is(await codeOf(ops.whose(0, { subject: "bob" })), "WrongMachine");
     assert.is(await ops.add(0, { subject: "bob" }), ++count);
     for (const id of "abc") assert.is(await post(id, user, "add"), ++count);
     await whole();
 
-    await start("b", fresh, 0);
+    await start("c", fresh, 0);
     await until("the switch", async () => (await codeOf(ada.whose(0))) === "ada");
-    assert.equal([await oldAda.who(0), await oldAda.whose(0), await ops.who(0, { subject: "bob" })], ["ada", "ada", "bob"]);
+    assert.equal(
+      [await oldAda.who(0), await oldAda.whose(0), await ops.who(0, { subject: "bob" })],
+      ["ada", "ada", "bob"],
+    );
     await whole();
     for (const id of "abc") assert.equal([await post(id, user, "who"), await post(id, user, "whose")], ["ada", "ada"]);
 

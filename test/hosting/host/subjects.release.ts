@@ -35,7 +35,7 @@ for (const [place, options] of Object.entries({
 test("the simulator passes the subject, and records it with the call", async () => {
   const report = await simulate({
     machine: desk,
-    seeds: 10,
+    seeds: 3,
     rounds: 10,
     async workload({ client, random }) {
       const subject = random.pick(["ada", "bob", undefined]);

@@ -1,19 +1,21 @@
 // The cases around subjects and bugs that the generator of subject-law.test.ts does not make.
-import { systemEnvironment } from "../../../src/kernel/time/environment.ts";
-import { clusterStatus } from "../../../src/kernel/client/admin/admin.ts";
+
 import { inspect } from "node:util";
+import { test as realTest } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../../mod.ts";
 import { edgeClient } from "../../../src/entry/edge.ts";
+import { connectJobs, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { kv } from "../../../src/entry/kv.ts";
 import { openTest } from "../../../src/entry/testing.ts";
-import { nodeCredential } from "../../../src/kernel/auth/node-credential.ts";
 import { loadPlatform } from "../../../src/hosting/setup/platform.ts";
+import { nodeCredential } from "../../../src/kernel/auth/node-credential.ts";
+import { clusterStatus } from "../../../src/kernel/client/admin/admin.ts";
 import { decodeReply } from "../../../src/kernel/protocol/calls.ts";
 import { subjectPrefix, wrapCall } from "../../../src/kernel/protocol/subject.ts";
+import { systemEnvironment } from "../../../src/kernel/time/environment.ts";
 import { sleep, test, until } from "../../harness/virtual-time.ts";
-import { test as realTest } from "uvu";
 import { keyed } from "../../hosting/http/api.ts";
 import { hostAt } from "../machine/support.ts";
 import { bodyOf, credential, outcome, resultOf, SECRET, TestNode } from "./kit.ts";
@@ -49,7 +51,8 @@ const codeOf = (call: Promise<unknown>) => call.then(String, ({ code }) => code)
 test("logging a context does not read its subject, and hooks have none, at either level", () => {
   for (const level of [7, 8]) {
     const host = hostAt(desk, level);
-    const run = (name: string) => decodeReply(host.machine.apply(bodyOf(name, 0), "1.1", { ...host.context(), subject: "grace" }).reply);
+    const run = (name: string) =>
+      decodeReply(host.machine.apply(bodyOf(name, 0), "1.1", { ...host.context(), subject: "grace" }).reply);
     assert.not.match(run("desk.log").value, "grace");
     assert.not.match(decodeReply(host.machine.query(bodyOf("desk.show", 0), 0, { subject: "grace" })).value, "grace");
     run("desk.wake");
@@ -81,7 +84,10 @@ realTest("no bytes that a client sends give it another subject", async () => {
       eve.exchange({ type: "request", session: eve.session, number: 1, acknowledgedThrough: 0, skip: false, body });
     for (const name of ["desk.who", "desk.whose"]) {
       const body = bodyOf(name, 0);
-      const gateway = bodyOf("~system.gateway", name === "desk.whose" ? { body } : { type: "call", subject: "ada", body });
+      const gateway = bodyOf(
+        "~system.gateway",
+        name === "desk.whose" ? { body } : { type: "call", subject: "ada", body },
+      );
       const prefixed = Uint8Array.from([...subjectPrefix("ada"), ...body]);
       for (const forged of [wrapCall("ada", body), wrapCall(undefined, body), wrapCall("", body), prefixed, gateway]) {
         assert.is(outcome(await send(forged)), "FORBIDDEN");
@@ -97,7 +103,11 @@ realTest("no bytes that a client sends give it another subject", async () => {
     const forwarder = await node.connect(nodeCredential((data) => security.sign("node", data), Date.now()));
     await forwarder.open();
     const query = await forwarder.query("desk.whose", 0);
-    const call = await forwarder.command("~system.gateway", { type: "call", subject: "ada", body: bodyOf("desk.who", 0) });
+    const call = await forwarder.command("~system.gateway", {
+      type: "call",
+      subject: "ada",
+      body: bodyOf("desk.who", 0),
+    });
     for (const { body } of [query, call]) assert.match(decodeReply(body).text, "the node that forwarded this request");
   } finally {
     await node.replica.kill();
@@ -154,7 +164,9 @@ test("the routes for keys give a user's own kv its caller's subject, and hide it
     commands: { ...kv.commands, delete: command(v.string(), (_state, _key, ctx) => ctx.subject) },
     queries: {
       ...kv.queries,
-      scan: query(kv.queries.scan.schema, (...all) => (isBroken ? assert.unreachable("sealed") : kv.queries.scan(...all))),
+      scan: query(kv.queries.scan.schema, (...all) =>
+        isBroken ? assert.unreachable("sealed") : kv.queries.scan(...all),
+      ),
     },
   });
   await using cluster = await WebCluster.start("a", { machines: [own] });
@@ -170,6 +182,29 @@ test("the routes for keys give a user's own kv its caller's subject, and hide it
   }
 });
 
+test("a held version's names refuse no call, even if they fail, and a watcher without their rights ends at the switch", async () => {
+  const partsOf = (version: number, names: () => unknown[]) => ({
+    ...{ name: "shop", version, init: () => ({}) },
+    commands: { buy: command(v.any(), () => version, { names }) },
+    queries: { look: query(v.any(), () => version, { names }) },
+  });
+  const first = defineMachine(partsOf(1, () => ["old"]));
+  const second = defineMachine({ ...partsOf(2, () => [7]), previous: first, migrate: (state) => state });
+  await using cluster = await WebCluster.start("a", { machines: [first, viewstampJobs] });
+  await cluster.restart("a", { machines: [second, viewstampJobs], upgradeAfterMs: 2000 });
+  const presented = await credential("early", ["shop:write:old", "viewstampJobs:write:q"]);
+  const client = await cluster.connect(first, presented);
+  const jobs = cluster.keep(
+    await connectJobs({ cluster: cluster.urls, transport: cluster.transport, credential: presented }),
+  );
+  jobs.work("q", (job) => job.call("buy", client.buy, 0));
+  const live = client.look.live(0);
+  const overHttp = await cluster.api("a", presented).ok("POST /v1/machines/shop/buy", { body: 0 });
+  const inJob = await jobs.result("q", (await jobs.add("q", 0)).id);
+  assert.equal([await client.buy(0), overHttp, inJob, (await live.next()).value], [1, 1, 1, 1]);
+  assert.is(await codeOf(live.next()), "Forbidden");
+});
+
 const crash = () => assert.unreachable("sealed");
 const BUGS = {
   tick: { deadline: () => 0, tick: crash },
@@ -179,7 +214,13 @@ const BUGS = {
 
 for (const [hook, parts] of Object.entries(BUGS))
   test(`status shows what ${hook} has thrown only to a caller with every right`, async () => {
-    const machine = defineMachine({ name: "m", version: 1, init: () => ({}), commands: { run: command(v.any(), () => 0) }, ...parts });
+    const machine = defineMachine({
+      name: "m",
+      version: 1,
+      init: () => ({}),
+      commands: { run: command(v.any(), () => 0) },
+      ...parts,
+    });
     await using cluster = await WebCluster.start("a", { machine, snapshotEveryEntries: 16 });
     const admin = await cluster.connect(machine, undefined);
     await until("a problem", () => admin.run(0).then(async () => (await cluster.statuses())[0].trouble));
@@ -188,7 +229,11 @@ for (const [hook, parts] of Object.entries(BUGS))
       const presented = await credential("someone", [right]);
       const [{ status }] = await clusterStatus(cluster.urls, systemEnvironment, cluster.transport, 1000, presented);
       const api = cluster.api("a", presented);
-      for (const shown of [status, await api.ok("GET /status"), await api.ok("POST /ui/api/overview", { body: {}, headers: { "content-type": "application/json" } })]) {
+      for (const shown of [
+        status,
+        await api.ok("GET /status"),
+        await api.ok("POST /ui/api/overview", { body: {}, headers: { "content-type": "application/json" } }),
+      ]) {
         assert.is(JSON.stringify(shown).includes("sealed"), right === "admin");
         assert.is(JSON.stringify(shown).includes("log has the error"), right !== "admin");
       }

@@ -3,7 +3,6 @@
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query, Table } from "../../../mod.ts";
-import { connectJobs, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 import { SEED, sample } from "../../harness/seeds.ts";
 import { sleep, test, until } from "../../harness/virtual-time.ts";
@@ -21,9 +20,7 @@ const partsOf = (version: number, names: () => unknown[]) => ({
   },
 });
 const first = defineMachine(partsOf(1, () => ["old"]));
-const secondWith = (names: () => unknown[]) =>
-  defineMachine({ ...partsOf(2, names), previous: first, migrate: (state) => state });
-const second = secondWith(() => ["new"]);
+const second = defineMachine({ ...partsOf(2, () => ["new"]), previous: first, migrate: (state) => state });
 
 /** The versions whose rights each caller has. */
 const USERS = { early: [1], both: [1, 2], late: [2] };
@@ -47,7 +44,9 @@ async function check(seed: number): Promise<void> {
     for (const id of cluster.ids)
       for (const name of ["buy", "look"]) {
         const call = async () => {
-          const { json, status } = await cluster.api(id, presented).send(`POST /v1/machines/shop/${name}`, { body: `"${user}"` });
+          const { json, status } = await cluster
+            .api(id, presented)
+            .send(`POST /v1/machines/shop/${name}`, { body: `"${user}"` });
           return status === 200 ? json : Promise.reject(json);
         };
         ways.push({ user, name: `${name} through ${id}`, call });
@@ -83,20 +82,15 @@ async function check(seed: number): Promise<void> {
   await Promise.all([...loops, switching.then(() => (hasSwitched = true))]);
   assert.ok(servedWhileHeld >= ways.length);
   const admin = await cluster.connect(second, undefined);
-  assert.equal(await admin.served(), [["both", 1], ["both", 2], ["early", 1], ["late", 2]]);
+  assert.equal(await admin.served(), [
+    ["both", 1],
+    ["both", 2],
+    ["early", 1],
+    ["late", 2],
+  ]);
 }
 
 for (let seed = 100 * SEED; seed < 100 * SEED + sample(1, 3); seed++)
   test(`each version serves only its own callers (seed ${seed})`, () => check(seed));
-
-test("a held version's names refuse no job.call, even if they fail", async () => {
-  await using cluster = await WebCluster.start("a", { machines: [first, viewstampJobs] });
-  await cluster.restart("a", { machines: [secondWith(() => [7]), viewstampJobs], upgradeAfterMs: Infinity });
-  const presented = await credential("early", ["shop:write:old", "viewstampJobs:write:q"]);
-  const client = await cluster.connect(first, presented);
-  const jobs = cluster.keep(await connectJobs({ cluster: cluster.urls, transport: cluster.transport, credential: presented }));
-  jobs.work("q", (job) => job.call("buy", client.buy, "early"));
-  assert.is(await jobs.result("q", (await jobs.add("q", 0)).id), 1);
-});
 
 test.run();

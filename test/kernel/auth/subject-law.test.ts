@@ -64,16 +64,23 @@ const OUTAGES = ["Closed", "Timeout", "SessionExpired", "NoQuorum", "Busy"];
 
 function expected({ caller, name, subject }) {
   const isCommand = name in book.commands;
-  if ((subject !== undefined && !caller.hasEveryRight) || (isCommand && caller.isStranger)) return { code: "Forbidden" };
+  if ((subject !== undefined && !caller.hasEveryRight) || (isCommand && caller.isStranger))
+    return { code: "Forbidden" };
   return name === "crash" || name === "peek" ? { code: "MachineFailed" } : { value: subject ?? caller.seen };
 }
 
 async function waysOf(cluster: WebCluster, { subject: own, rights }, queue: string) {
   const presented = own && (await credential(own, rights));
   const client = await cluster.connect(book, presented);
-  const access = { cluster: cluster.ids.map((id) => `http://${id}`), credential: presented ?? "", fetch: cluster.fetch };
+  const access = {
+    cluster: cluster.ids.map((id) => `http://${id}`),
+    credential: presented ?? "",
+    fetch: cluster.fetch,
+  };
   const edge = edgeClient(access).machine("book", { queries: Object.keys(book.queries) });
-  const jobs = cluster.keep(await connectJobs({ cluster: cluster.urls, transport: cluster.transport, credential: presented }));
+  const jobs = cluster.keep(
+    await connectJobs({ cluster: cluster.urls, transport: cluster.transport, credential: presented }),
+  );
   jobs.work(
     queue,
     (job) =>
@@ -92,7 +99,9 @@ async function waysOf(cluster: WebCluster, { subject: own, rights }, queue: stri
     },
     async http({ name, id, subject, node }) {
       const search = subject === undefined ? "" : `?subject=${encodeURIComponent(subject)}`;
-      const { status, json } = await cluster.api(node, presented).send(`POST /v1/machines/book/${name}${search}`, { body: id });
+      const { status, json } = await cluster
+        .api(node, presented)
+        .send(`POST /v1/machines/book/${name}${search}`, { body: id });
       if (status !== 200) throw json;
       return json;
     },
@@ -119,10 +128,10 @@ async function check(seed: number): Promise<void> {
   const [sure, unsure] = [new Map(), new Map()];
   let lastId = 0;
 
-  async function call(isCalm: boolean): Promise<void> {
-    const name = pick(["sign", "sign", "who", "who", "crash", "peek"]);
+  async function call(isCalm: boolean, isSigning = false): Promise<void> {
+    const name = isSigning ? "sign" : pick(["sign", "sign", "who", "who", "crash", "peek"]);
     const kind = name in book.commands ? "command" : "query";
-    const [caller, way, began] = [pick(callers), pick(WAYS[kind]), phase];
+    const [caller, way, began] = [pick(callers), isSigning ? "client" : pick(WAYS[kind]), phase];
     // Equal queries of different callers must not share their results.
     const id = kind === "query" ? 0 : ++lastId;
     const use = { caller, name, id, subject: random.next() < 0.35 ? pick(NAMED) : undefined, node: pick(cluster.ids) };
@@ -138,7 +147,8 @@ async function check(seed: number): Promise<void> {
     met.add(`${way} ${got.code ?? "done"}`);
     // A node that has just restarted may answer from, or forward by, a state from before the switch.
     const mayBeEarly = began !== "after" || (!isCalm && way !== "client" && way !== "live" && way !== "job");
-    if ("value" in want && got.code === "WrongMachine" && mayBeEarly) return assert.match(got.text, "feature level 8", what);
+    if ("value" in want && got.code === "WrongMachine" && mayBeEarly)
+      return assert.match(got.text, "feature level 8", what);
     assert.is(got.code, want.code, what);
     assert.is(got.value, want.value, what);
     if ("value" in want) assert.is.not(phase, "before", what);
@@ -157,13 +167,18 @@ async function check(seed: number): Promise<void> {
   await round(() => cluster.restart("b", build));
   phase = "switching";
   let isUpgrading = true;
-  const traffic = (async () => {
-    while (isUpgrading) await Promise.all([call(false), call(false), sleep(10)]);
-  })();
-  await Promise.race([traffic, round(() => cluster.restart("c", build))]);
-  await until("the switch", () => callers[0].ways.client({ name: "who", id: 0 }).catch(() => false));
+  // Commands then arrive between the append of the upgrade and its execution.
+  cluster.writeMs = 20;
+  const signing = async () => {
+    while (isUpgrading) await Promise.all([call(false, true), sleep(random.next() * 40)]);
+  };
+  const traffic = Promise.all([signing(), signing(), signing()]);
+  await cluster.restart("c", build);
+  const switching = until("the switch", () => callers[0].ways.client({ name: "who", id: 0 }).catch(() => false));
+  await Promise.race([traffic, switching]);
   isUpgrading = false;
   await traffic;
+  cluster.writeMs = 0;
   await cluster.whole();
   phase = "after";
   await round();
@@ -175,14 +190,19 @@ async function check(seed: number): Promise<void> {
   const admin = await cluster.connect(book, undefined);
   const signed = new Map(await admin.all());
   for (const [id, subject] of unsure) if (signed.has(id)) sure.set(id, subject);
-  assert.equal([...signed], [...sure].sort(([a], [b]) => a - b), `seed ${seed}`);
+  assert.equal(
+    [...signed],
+    [...sure].sort(([a], [b]) => a - b),
+    `seed ${seed}`,
+  );
   const statuses = await cluster.whole();
   assert.is(new Set(statuses.map(({ hash }) => hash)).size, 1);
   assert.not(statuses.some(({ divergence }) => divergence));
 }
 
 const seeds = Array.from({ length: sample(1, 6) }, (_, at) => 100 * SEED + at);
-for (const seed of seeds) test(`callers get their own subjects, and no others' secrets (seed ${seed})`, () => check(seed));
+for (const seed of seeds)
+  test(`callers get their own subjects, and no others' secrets (seed ${seed})`, () => check(seed));
 
 test("the generator has made each kind of call succeed", () => {
   for (const way of new Set(Object.values(WAYS).flat())) assert.ok(met.has(`${way} done`), way);

@@ -6,9 +6,9 @@ import { hostOf } from "../../../src/hosting/setup/replica-setup.ts";
 import { decodeHello } from "../../../src/kernel/protocol/codec/hello-codec.ts";
 import type { Transport } from "../../../src/kernel/protocol/transport.ts";
 import type { ReplicaDriver } from "../../../src/kernel/replica/replica.ts";
+import type { ReplicaOptions } from "../../../src/kernel/replica/setup/options.ts";
 import { setupOn } from "../../../src/kernel/replica/setup/resolve.ts";
 import { startDriver } from "../../../src/kernel/replica/start.ts";
-import type { ReplicaOptions } from "../../../src/kernel/replica/setup/options.ts";
 import { memoryStorage } from "../../../src/kernel/storage/memory.ts";
 import { assemble } from "../../../src/services/gateway/assembly.ts";
 import { systemOfServices } from "../../../src/services/gateway/system.ts";
@@ -30,6 +30,8 @@ export class WebCluster {
   readonly transport: Transport = memory(memoryNetwork());
   /** How long a request of the HTTP API takes from its node to the primary. */
   forwardingMs = 0;
+  /** How long a write to a log takes. */
+  writeMs = 0;
   readonly #nodes = new Map<string, ReplicaDriver>();
   readonly #routes = new Map<string, (request: Request) => Promise<Response>>();
   readonly #storages = new Map();
@@ -59,7 +61,7 @@ export class WebCluster {
     const options: ReplicaOptions = {
       id,
       cluster: Object.fromEntries(this.ids.map((one) => [one, `memory://${one}`])),
-      storage: this.#storages.getOrInsertComputed(id, () => memoryStorage()),
+      storage: this.#storages.getOrInsertComputed(id, () => this.#newStorage()),
       transport: this.#transportOf(id),
       secret: SECRET,
       allowAnonymous: true,
@@ -107,6 +109,17 @@ export class WebCluster {
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#clients.map((client) => client.close()));
     for (const node of this.#nodes.values()) await node.kill();
+  }
+
+  #newStorage() {
+    const storage = memoryStorage();
+    const write = storage.write.bind(storage);
+    let last = Promise.resolve();
+    storage.write = (records, done) =>
+      write(records, (error) => {
+        last = Promise.all([last, this.writeMs > 0 && sleep(this.writeMs)]).then(() => done(error));
+      });
+    return storage;
   }
 
   #transportOf(id: string): Transport {

@@ -1,5 +1,5 @@
 // The rights and the free quota that a call needs, and listings under a read scope.
-import { locks } from "../../../src/services/locks/machine/machine.ts";
+
 import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -11,6 +11,7 @@ import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { VersionedMap } from "../../../src/kernel/util/versioned-map.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { readableEntries } from "../../../src/services/kv/ranges.ts";
+import { locks } from "../../../src/services/locks/machine/machine.ts";
 
 const need = (machine: string, mode: string, name: string, isPrefix = false) => ({ machine, mode, name, isPrefix });
 const declaring = (declaration?: object, more: object = { version: 1 }) =>
@@ -80,7 +81,10 @@ test("a command without names needs some write right, unless it is borrowed from
   assert.equal(accessTo(declaring({ names: () => [] })).needs, [{ ...need("m", "write", "", true), isAnyName: true }]);
   for (const version of [2, 3]) {
     const own = defineMachine({ ...locks, name: "locks", version, previous: locks, migrate: (state) => state });
-    const { needs, invalid } = replicated(own).access("command", encodeCall("locks", "release", { name: "a", xid: 1, token: 1n }));
+    const { needs, invalid } = replicated(own).access(
+      "command",
+      encodeCall("locks", "release", { name: "a", xid: 1, token: 1n }),
+    );
     assert.equal([invalid, needs], [undefined, []]);
   }
 });

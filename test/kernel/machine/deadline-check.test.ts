@@ -45,7 +45,10 @@ test("a date is reported once, on the day before it at the latest, also after a 
 });
 
 test("terms of up to fifty years, a century, and sentinels are not reported", () => {
-  const term = fc.oneof(fc.integer({ min: -YEAR, max: 50 * YEAR }), fc.constantFrom(99 * YEAR, 100 * YEAR, 8.64e15, Infinity));
+  const term = fc.oneof(
+    fc.integer({ min: -YEAR, max: 50 * YEAR }),
+    fc.constantFrom(99 * YEAR, 100 * YEAR, 8.64e15, Infinity),
+  );
   const property = fc.property(age, term, (now, ms) => {
     const hosts = [hostWith("deadline", now + ms, now), hostWith("calendarDeadline", FIRST_DATE + now + ms, now)];
     for (const host of hosts) assert.equal([notesOf(host), host.faults], [[], []]);
@@ -56,8 +59,12 @@ test("terms of up to fifty years, a century, and sentinels are not reported", ()
 test("a Date, a text or a bigint is reported, but no way to say that nothing is due", () => {
   for (const hook of ["deadline", "calendarDeadline"]) {
     for (const due of [new Date(FIRST_DATE), "2027-01-09", 5n])
-      assert.match(notesOf(hostWith(hook, due)).join(), `${hook} of machine "alarm" is wrong: it returns something other`);
-    for (const due of [undefined, null, false, NaN, 0, Number.MAX_SAFE_INTEGER]) assert.equal(notesOf(hostWith(hook, due)), []);
+      assert.match(
+        notesOf(hostWith(hook, due)).join(),
+        `${hook} of machine "alarm" is wrong: it returns something other`,
+      );
+    for (const due of [undefined, null, false, NaN, 0, Number.MAX_SAFE_INTEGER])
+      assert.equal(notesOf(hostWith(hook, due)), []);
   }
 });
 
