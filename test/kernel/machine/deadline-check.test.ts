@@ -30,7 +30,7 @@ function hostWith(hook: string, due: unknown, now = 1000) {
 const notesOf = (host) => host.machine.notes(host.calendarOffset);
 const age = fc.integer({ min: 0, max: 20 * YEAR });
 
-test("a date is reported once, on the day before it at the latest, also after a restore", () => {
+test("a date is reported once, on the day before it at the latest, also after a restore", async () => {
   const property = fc.property(age, fc.integer({ min: DAY, max: 30 * YEAR }), (now, ahead) => {
     const set = hostWith("deadline", FIRST_DATE + now + ahead, now);
     const host = hostWith("deadline", undefined, 0).restore(drain(set.machine.snapshot()));
@@ -41,10 +41,10 @@ test("a date is reported once, on the day before it at the latest, also after a 
     host.value("alarm", "set", host.now + 1);
     assert.equal(notesOf(host), []);
   });
-  fc.assert(property, { ...WITH_ERROR, numRuns: 25 });
+  await fc.assert(property, { ...WITH_ERROR, numRuns: 25 });
 });
 
-test("terms of up to fifty years, a century, and sentinels are not reported", () => {
+test("terms of up to fifty years, a century, and sentinels are not reported", async () => {
   const term = fc.oneof(
     fc.integer({ min: -YEAR, max: 50 * YEAR }),
     fc.constantFrom(99 * YEAR, 100 * YEAR, 8.64e15, Infinity),
@@ -53,7 +53,7 @@ test("terms of up to fifty years, a century, and sentinels are not reported", ()
     const hosts = [hostWith("deadline", now + ms, now), hostWith("calendarDeadline", FIRST_DATE + now + ms, now)];
     for (const host of hosts) assert.equal([notesOf(host), host.faults], [[], []]);
   });
-  fc.assert(property, { ...WITH_ERROR, numRuns: 30 });
+  await fc.assert(property, { ...WITH_ERROR, numRuns: 30 });
 });
 
 test("a Date, a text or a bigint is reported, but no way to say that nothing is due", () => {
