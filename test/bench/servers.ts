@@ -24,7 +24,15 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 export function bundle(source: string): string {
   const outfile = join(folder, `${source.replaceAll("/", "-")}.mjs`);
   const entryPoints = [join(root, source)];
-  buildSync({ entryPoints, outfile, bundle: true, packages: "external", format: "esm", target: "node26" });
+  buildSync({
+    entryPoints,
+    outfile,
+    bundle: true,
+    packages: "external",
+    platform: "node",
+    format: "esm",
+    target: "node26",
+  });
   return outfile;
 }
 
