@@ -21,6 +21,9 @@ const PAUSE_MS_PER_RUN = 0.2;
 const PAUSE_MS_PER_BYTE = 1 / 4096;
 const MAX_PASS_PAUSE_MS = 1000;
 const MAX_ROUND_PAUSE_MS = 250;
+/** Writers that outpace the rounds are busy. So each further entry that a round covers raises its pause, up to a limit. */
+const PRESSURE_PER_ENTRY = 0.25;
+const MAX_PRESSURE = 3;
 /**
  * Idle time of up to this long is credited against the pause, so that a burst of writes does not delay a few queries.
  */
@@ -47,6 +50,9 @@ export interface Tracked extends Tracking {
 class Lane<Query> {
   readonly waiting: Set<Query> = new Set();
   nextTime: number = Number.NEGATIVE_INFINITY;
+  /** The log index at its last start, and the factor for the pause after it. */
+  startedAt: number = Number.POSITIVE_INFINITY;
+  pressure = 1;
   readonly #maxPauseMs: number;
 
   constructor(maxPauseMs: number) {
@@ -217,9 +223,12 @@ export class Staleness<Query extends Tracked> {
     }
   }
 
-  #start({ waiting }: Lane<Query>): void {
-    waiting.forEach(this.#invalidate);
-    waiting.clear();
+  #start(lane: Lane<Query>): void {
+    const furtherEntries = Math.max(0, this.#scanned - lane.startedAt - 1);
+    lane.pressure = Math.min(1 + furtherEntries * PRESSURE_PER_ENTRY, MAX_PRESSURE);
+    lane.startedAt = this.#scanned;
+    lane.waiting.forEach(this.#invalidate);
+    lane.waiting.clear();
   }
 
   /** The oldest query that is due. It stays so until `ran`, `shelve` or `remove`, one of which must follow. */
@@ -255,7 +264,9 @@ export class Staleness<Query extends Tracked> {
 
   /** Lengthens the pause after a query's new result. Only queries with read sets pause for that. */
   charge(query: Query, ms: number, now: number): void {
-    if (query.basis === "reads") this.#machines.get(query.machine)![query.lane].delay(ms, now);
+    if (query.basis !== "reads") return;
+    const lane = this.#machines.get(query.machine)![query.lane];
+    lane.delay(ms * lane.pressure, now);
   }
 
   /** Also takes the query out of every queue. */
