@@ -85,6 +85,10 @@ export class HandlerRun {
     this.#rows?.check(state);
   }
 
+  get keepsHoles(): boolean {
+    return this.#rules.keepsHoles;
+  }
+
   /** Keeps the changes, and reports their digest. @throws if they are unusable, and then keeps none */
   commit({ onWrite }: EntryContext): void {
     this.checkRows(this.state);

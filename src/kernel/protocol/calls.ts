@@ -10,6 +10,8 @@ import {
   decodeValue,
   encodeShortLived,
   encodeValue,
+  encodeWithHoles,
+  MAX_HOLES,
   readFirstItems,
 } from "./codec/values.ts";
 import { ViewstampError } from "./errors.ts";
@@ -106,10 +108,10 @@ export function calleeOf(bytes: Uint8Array): Pick<Call, "machine" | "name"> | un
 }
 
 /** @throws {ViewstampError} `InvalidInput` if the codec cannot carry the value or data */
-export function encodeReply(reply: CallReply): Uint8Array {
+export function encodeReply(reply: CallReply, maxHoles: number = MAX_HOLES): Uint8Array {
   switch (reply.type) {
     case "ok":
-      return encodeValue([OK, reply.value]);
+      return encodeWithHoles([OK, reply.value], maxHoles, "long");
     case "refused":
       return encodeValue([REFUSED, reply.code, reply.data]);
     case "failed":
@@ -123,8 +125,8 @@ export function encodeReply(reply: CallReply): Uint8Array {
  * `encodeReply` for the value of a query, which is sent and not retained.
  * @throws {ViewstampError} `InvalidInput` if the codec cannot carry the value
  */
-export function encodeAnswer(value: unknown): Uint8Array {
-  return encodeShortLived([OK, value]);
+export function encodeAnswer(value: unknown, maxHoles: number = MAX_HOLES): Uint8Array {
+  return encodeWithHoles([OK, value], maxHoles, "short");
 }
 
 /** Whether an encoded reply is a value. */

@@ -1,10 +1,16 @@
 /**
  * Arrays with empty slots, or *holes*. Most native methods take time or memory for each slot, and an array that is
- * indexed by id may have billions. These functions take both only for its items.
+ * indexed by id may have millions. These functions take both only for its items.
  * @module
  */
 
 export const MAX_ARRAY_LENGTH: number = 2 ** 32 - 1;
+
+/**
+ * The holes that a command may give a stored array at once. A `for … of` or a spread passes each of them on every node,
+ * and again at each replay, so one client's index must not make billions.
+ */
+export const MAX_KEPT_HOLES: number = 2 ** 20;
 
 /** V8 allocates every slot of an array up to this length, however few its items. */
 const ALWAYS_ALLOCATED = 5000;

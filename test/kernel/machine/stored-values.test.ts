@@ -52,6 +52,8 @@ const seenIn = ({ words, hashes }) => [
   hashes.map(Buffer.isBuffer),
 ];
 const LAST_INDEX = 2 ** 32 - 2;
+/** The farthest index that a command can give to an empty array. */
+const FAR_INDEX = 2 ** 20;
 /** The varuints of the greatest length of an array, and of the next number. */
 const LONGEST = [0xff, 0xff, 0xff, 0xff, 0x0f];
 const TOO_LONG = [0x80, 0x80, 0x80, 0x80, 0x10];
@@ -75,12 +77,7 @@ for (const [place, { parts, store, load }] of Object.entries(PLACES)) {
   });
 
   test(`empty slots stay empty in ${place}, also after a failed command`, () => {
-    const lists = () => [
-      seatsAt(0, 17),
-      seatsAt(3, 70_000, LAST_INDEX),
-      new Array(3),
-      [undefined].concat(new Array(1)),
-    ];
+    const lists = () => [seatsAt(0, 17), seatsAt(3, 70_000, FAR_INDEX), new Array(3), [undefined].concat(new Array(1))];
     const replica = replicaOf(parts);
     replica.run((state) => store(state, lists()));
     const read = () => replica.run((state) => structuredClone(load(state)).map(slotsOf)).value;
@@ -109,6 +106,28 @@ for (const [place, { parts, store, load }] of Object.entries(PLACES)) {
   });
 
   if ("snapshot" in parts) continue;
+  test(`an index that would make each later loop hang fails the command in ${place}`, () => {
+    const replica = replicaOf(parts);
+    replica.run((state) => store(state, seatsAt(0)));
+    const book = (at) => replica.run((state) => store(state, Object.assign(load(state), { [at]: 1 }))).type;
+    const storeNew = (at) => replica.run((state) => store(state, seatsAt(at))).type;
+    assert.equal([book(4e9), book(FAR_INDEX + 2), storeNew(4e9), storeNew(FAR_INDEX + 1)], Array(4).fill("failed"));
+    assert.equal(replica.run((state) => slotsOf(load(state))).value, [1, [0]]);
+    assert.equal([book(FAR_INDEX + 1), book(2 * FAR_INDEX)], ["ok", "failed"]);
+  });
+
+  // At level 7, such an array is too large for the fields beside tables.
+  if (place !== "a field beside tables")
+    test(`an array that has gathered many empty slots in ${place} is returned as at level 7`, () => {
+      for (const level of [7, 8]) {
+        const replica = replicaOf(parts, level);
+        replica.run((state) => store(state, []));
+        for (const at of [35_000, 70_000])
+          replica.run((state) => store(state, Object.assign(load(state), { [at]: 1 })));
+        assert.is(replica.run(load).value.length, 70_001);
+      }
+    });
+
   test(`a value that would lose a part fails the command in ${place}, from level 7`, () => {
     const outcomes = (level) =>
       LOSING.map((make) => replicaOf(parts, level).run((state) => store(state, [make()])).type);
@@ -131,8 +150,8 @@ test("init and migrate keep the kinds, also of the state itself", () => {
 });
 
 test("init and migrate keep empty slots", () => {
-  for (const more of [() => ({}), () => ({ rows: new Table([[1, { seats: seatsAt(5, LAST_INDEX) }]]) })]) {
-    const init = () => ({ seats: seatsAt(5, LAST_INDEX), ...more() });
+  for (const more of [() => ({}), () => ({ rows: new Table([[1, { seats: seatsAt(5, FAR_INDEX) }]]) })]) {
+    const init = () => ({ seats: seatsAt(5, FAR_INDEX), ...more() });
     const previous = defineMachine({ name: "m", version: 1, init, commands: {} });
     const replica = replicaOf({ version: 2, previous, init, migrate: (old) => old });
     const at = (version) => replica.host.machine.versions.map((one) => (one.name === "m" ? { ...one, version } : one));
@@ -140,7 +159,7 @@ test("init and migrate keep empty slots", () => {
     assert.ok(replica.host.machine.upgrade(at(2)));
     replica.restart();
     const { value } = replica.run((state) => [state, state.rows?.get(1) ?? state].map(({ seats }) => slotsOf(seats)));
-    assert.equal(value, Array(2).fill([LAST_INDEX + 1, [5, LAST_INDEX]]));
+    assert.equal(value, Array(2).fill([FAR_INDEX + 1, [5, FAR_INDEX]]));
   }
 });
 
@@ -160,13 +179,13 @@ test("the methods of a plain state's array jump over a gap of billions, and a fa
     seats.forEach((seat) => void seat.cents++);
     seats.unshift(seats.shift(), 1);
     seen.push(slotsOf(seats.splice(2, FAR - 10)), slotsOf(seats));
-    seats.length = FAR;
+    seats.length = FAR_INDEX;
     return [...seen, slotsOf(seats.sort(() => 0))];
   };
-  const replica = replicaOf({ init: () => ({ seats: seatsAt(0, 17, 3e9) }) });
+  const replica = replicaOf({ init: () => ({ seats: Object.assign(seatsAt(0, 17, 3e9), { length: FAR }) }) });
   const read = () => replica.run(({ seats }) => [slotsOf(seats), seats[17]]).value;
   replica.run((state) => work(state).missing.field);
-  assert.equal(read(), [[3e9 + 1, [0, 17, 3e9]], { cents: 900 }]);
+  assert.equal(read(), [[FAR, [0, 17, 3e9]], { cents: 900 }]);
   assert.equal(replica.run(work).value, [
     2800,
     [FAR, 3e9, 17, 0],
@@ -178,8 +197,15 @@ test("the methods of a plain state's array jump over a gap of billions, and a fa
     [FAR, [16, 3e9 - 1, FAR - 1]],
     [FAR - 10, [16, 3e9 - 1]],
     [12, [0, 1, 11]],
-    [FAR, [0, 1, 2]],
+    [FAR_INDEX, [0, 1, 2]],
   ]);
+});
+
+test("short gaps add up beyond the bound as they did at level 7, and the quota counts that", () => {
+  const replica = replicaOf({ init: () => [] });
+  for (let n = 1; n <= 32; n++) assert.is(replica.run((list) => void (list[n * 65_536] = n)).type, "ok");
+  drain(replica.host.machine.memory.measure());
+  assert.ok(replica.host.machine.memory.bytes() > 8 * FAR_INDEX);
 });
 
 const HEALTHY = {
@@ -232,7 +258,7 @@ test("a row's item that is deleted and not stored fails the command, though it w
 });
 
 test("a history may share a sparse array with a row that is stored later", () => {
-  const replica = replicaOf({ init: () => ({ rows: new Table([[1, { seats: seatsAt(LAST_INDEX) }]]) }) });
+  const replica = replicaOf({ init: () => ({ rows: new Table([[1, { seats: seatsAt(FAR_INDEX) }]]) }) });
   const { type } = replica.run(({ rows }) => {
     const row = rows.get(1);
     if (!rows.has(2)) rows.set(2, { before: row.seats, other: seatsAt(5, 70_000) });
@@ -243,9 +269,9 @@ test("a history may share a sparse array with a row that is stored later", () =>
 });
 
 test("an operator's listing shows an array with empty slots by its indexes", () => {
-  const { host } = replicaOf({ init: () => ({ rows: new Table([[1, [seatsAt(LAST_INDEX)]]]) }) });
+  const { host } = replicaOf({ init: () => ({ rows: new Table([[1, [seatsAt(FAR_INDEX)]]]) }) });
   const { entries } = host.ask("~system", "rows", { machine: "m", table: "rows" });
-  assert.equal(decodeValue(entries[0].row), [{ [LAST_INDEX]: { cents: 900 } }]);
+  assert.equal(decodeValue(entries[0].row), [{ [FAR_INDEX]: { cents: 900 } }]);
 });
 
 test("stored bytes with an impossible length or index are refused, and a message has no empty slots", () => {

@@ -3,8 +3,9 @@
  * the items as fast as ever.
  * @module
  */
+import { MAX_HOLES } from "../../protocol/codec/values.ts";
 import { keyDigest } from "../../util/digests.ts";
-import { indexesIfHoles, indexesOf, isSparse, lengthen, MAX_ARRAY_LENGTH } from "../../util/holes.ts";
+import { indexesIfHoles, indexesOf, isSparse, lengthen, MAX_ARRAY_LENGTH, MAX_KEPT_HOLES } from "../../util/holes.ts";
 import { ArrayChanges, type Density, spliced } from "./array-changes.ts";
 import { ARRAY_METHODS, type Items } from "./array-methods.ts";
 import { checkHoles, notPlain } from "./data.ts";
@@ -77,6 +78,8 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
     const old = base.length;
     if (length <= old) return void this.splice(length, old - length, []);
     if (this.run.keepsHoles) {
+      // Deletes and short gaps may add up to more holes, which the quota then counts.
+      if (length - old > MAX_HOLES) checkHoles(this.holes + length - old, MAX_KEPT_HOLES);
       this.toChange(0).spliced(old, old, [], length - old, "sparse");
       lengthen(base, length, old - this.holes);
       this.holes += length - old;

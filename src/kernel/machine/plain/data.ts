@@ -92,8 +92,8 @@ export function fill(
   return shell;
 }
 
-export function checkHoles(count: number): void {
-  if (count > MAX_HOLES) throw new TypeError(`an array with more than ${MAX_HOLES} empty slots cannot be stored`);
+export function checkHoles(count: number, max: number = MAX_HOLES): void {
+  if (count > max) throw new TypeError(`an array with more than ${max} empty slots cannot be stored`);
 }
 
 /** How `deepCopy` treats each object. */

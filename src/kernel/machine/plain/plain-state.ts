@@ -5,6 +5,7 @@
 import type { Keeping } from "../../protocol/codec/stored.ts";
 import { encodeValue, STATE_DEPTH } from "../../protocol/codec/values.ts";
 import { type Measured, measureLeaf, type Overhead, STEP_WORK, workOf } from "../../protocol/machine-memory.ts";
+import { MAX_KEPT_HOLES } from "../../util/holes.ts";
 import { valuesOf } from "./aliases.ts";
 import { CollectionGuard } from "./collection-guard.ts";
 import { deepCopy } from "./data.ts";
@@ -115,7 +116,9 @@ export class PlainState {
 function bytesOf(guard: Guard): number {
   const data = dataOf(guard);
   if (hasHoles(guard)) {
-    const holes = Math.min(guard.holes, MAX_HOLES_PER_ITEM * (1 + guard.base.length - guard.holes));
+    const allocated = Math.min(guard.holes, MAX_HOLES_PER_ITEM * (1 + guard.base.length - guard.holes));
+    // Holes beyond the bound take time in a loop, and only the quota limits them.
+    const holes = Math.max(allocated, guard.holes - MAX_KEPT_HOLES);
     return measureLeaf(data) + GUARD_BYTES.object + holes * HOLE_BYTES;
   }
   if (!(guard instanceof CollectionGuard))

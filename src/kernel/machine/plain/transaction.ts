@@ -7,9 +7,10 @@ import { lossOf } from "../../protocol/codec/stored.ts";
 import { encodeShortLived, STATE_DEPTH } from "../../protocol/codec/values.ts";
 import { isBuffer } from "../../util/buffers.ts";
 import { keyDigest, mixed } from "../../util/digests.ts";
+import { MAX_KEPT_HOLES } from "../../util/holes.ts";
 import { ArrayGuard } from "./array-guard.ts";
 import { CollectionGuard } from "./collection-guard.ts";
-import { deepCopy, exactShellOf, fill, isObject, type Kind, kindOf, notPlain, shellOf } from "./data.ts";
+import { checkHoles, deepCopy, exactShellOf, fill, isObject, type Kind, kindOf, notPlain, shellOf } from "./data.ts";
 import { beginRun, endRun, Guard, guardBehind, isRunning, type Run, stored } from "./guard.ts";
 import { newGuard } from "./guarding.ts";
 import { type Leaf, leafDigest } from "./leaf-guard.ts";
@@ -135,8 +136,10 @@ export class Transaction implements Run {
       return this.#copy(child, levels - 1);
     };
     fill(shell, value, kind, copyChild, this.keepsHoles);
-    if (this.keepsHoles && guard instanceof ArrayGuard && guard.countHoles() > 0)
+    if (this.keepsHoles && guard instanceof ArrayGuard && guard.countHoles() > 0) {
+      checkHoles(guard.holes, MAX_KEPT_HOLES);
       this.#digest = mixed(this.#digest, guard.holes);
+    }
     if (isExact && guard instanceof CollectionGuard) guard.mirror();
     this.#digest = mixed(this.#digest, kind === "Date" || kind === "Bytes" ? leafDigest(shell as Leaf) : kind.length);
     const hasOwnKind = kind === "Bytes" ? isBuffer(shell) : Object.getPrototypeOf(shell) === null;

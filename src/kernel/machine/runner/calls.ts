@@ -4,10 +4,12 @@
  */
 
 import { type Call, encodeAnswer, encodeReply, isOkReply } from "../../protocol/calls.ts";
+import { MAX_HOLES } from "../../protocol/codec/values.ts";
 import { MachineError } from "../../protocol/errors.ts";
 import type { Applied, Asker, EntryContext, Exception } from "../../protocol/machine.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
+import { MAX_KEPT_HOLES } from "../../util/holes.ts";
 import { queryContext } from "../access.ts";
 import { exceptionOf } from "../exception.ts";
 import type { HandlerRun } from "../handler-run.ts";
@@ -155,7 +157,13 @@ export class Calls {
           "a handler cannot return a Table; write `void table.set(…)`, or return its rows in an array",
         );
       const result = run === undefined ? value : run.encodable(value);
-      let reply = this.#bounded(isLogged ? encodeReply({ type: "ok", value: result }) : encodeAnswer(result));
+      // A stored array gathers holes over many commands. Each takes a byte, so the reply's size is their only limit.
+      const maxHoles = run?.keepsHoles
+        ? Math.min(Math.max(machine.maxReplyBytes, MAX_HOLES), MAX_KEPT_HOLES)
+        : MAX_HOLES;
+      let reply = this.#bounded(
+        isLogged ? encodeReply({ type: "ok", value: result }, maxHoles) : encodeAnswer(result, maxHoles),
+      );
       if (!isLogged || this.#subject?.refusal !== undefined) return this.#subject?.refusal ?? reply;
       if (context.replyCheck !== undefined && run !== undefined) reply = context.replyCheck.checked(reply);
       if (run !== undefined && isOkReply(reply)) run.commit(context);

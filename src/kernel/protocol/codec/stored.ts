@@ -5,7 +5,7 @@
  * @module
  */
 import { isBuffer, turnIntoBuffer } from "../../util/buffers.ts";
-import { indexesIfHoles, lengthen, MAX_ARRAY_LENGTH } from "../../util/holes.ts";
+import { indexesIfHoles, lengthen, MAX_ARRAY_LENGTH, MAX_KEPT_HOLES } from "../../util/holes.ts";
 import { badMessage, Reader } from "./bytes.ts";
 import {
   ARRAY_WITH_HOLES,
@@ -91,7 +91,9 @@ function markOrLossOf(value: object): number | string | undefined {
 }
 
 function markLossOrHolesOf(value: object): ReturnType<Marker> {
-  return markOrLossOf(value) ?? indexesIfHoles(value);
+  const mark = markOrLossOf(value) ?? indexesIfHoles(value);
+  const holes = typeof mark === "object" ? (value as unknown[]).length - mark.length : 0;
+  return holes > MAX_KEPT_HOLES ? `an array with more than ${MAX_KEPT_HOLES} empty slots` : mark;
 }
 
 /** Describes an object of which the codec would drop a part. */

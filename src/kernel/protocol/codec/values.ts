@@ -89,6 +89,11 @@ export function encodeShortLived(value: unknown, levels: number = MAX_DEPTH, mar
   return encode(value, levels, shortLived, undefined, marker);
 }
 
+/** Like `encodeValue` or `encodeShortLived`, with another limit on the holes of an array. */
+export function encodeWithHoles(value: unknown, maxHoles: number, life: "long" | "short"): Uint8Array<ArrayBuffer> {
+  return encode(value, MAX_DEPTH, life === "short" ? shortLived : undefined, undefined, undefined, maxHoles);
+}
+
 const TOO_LONG: RangeError = /* @__PURE__ */ new RangeError("the value is too long");
 
 /** Like `encodeShortLived`, but gives up with `undefined` soon after `maxBytes`. A result may be slightly longer. */
@@ -107,13 +112,14 @@ function encode(
   pool: BytePool | undefined,
   maxBytes?: number,
   marker?: Marker,
+  maxHoles?: number,
 ): Uint8Array<ArrayBuffer> {
   // A getter may call `encode` again, so the scratch writer is unavailable while it is in use.
   const writer = idleWriter ?? new Writer();
   idleWriter = undefined;
   try {
     writer.reset();
-    new Encoder(writer, levels, maxBytes, marker).any(value);
+    new Encoder(writer, levels, maxBytes, marker, maxHoles).any(value);
     return writer.finish(pool);
   } finally {
     if (writer.capacity <= MAX_SCRATCH_BYTES) idleWriter = writer;
@@ -256,12 +262,14 @@ class Encoder {
   readonly #levels: number;
   readonly #maxBytes: number | undefined;
   readonly #marker: Marker | undefined;
+  readonly #maxHoles: number;
   /** The path to the current value, outermost first. The initial capacity suffices for most values. */
   readonly #path: unknown[] = ["", "", "", ""];
   #depth = 0;
 
-  constructor(writer: Writer, levels: number, maxBytes?: number, marker?: Marker) {
+  constructor(writer: Writer, levels: number, maxBytes?: number, marker?: Marker, maxHoles: number = MAX_HOLES) {
     this.#writer = writer;
+    this.#maxHoles = maxHoles;
     this.#marker = marker;
     this.#maxBytes = maxBytes;
     this.#levels = levels;
@@ -396,8 +404,8 @@ class Encoder {
     let holes = 0;
     for (let index = 0; index < items.length; index++) {
       this.#path[depth] = index;
-      if (items[index] === undefined && !(index in items) && ++holes > MAX_HOLES)
-        throw this.#refusal(`an array with more than ${MAX_HOLES} empty slots`);
+      if (items[index] === undefined && !(index in items) && ++holes > this.#maxHoles)
+        throw this.#refusal(`an array with more than ${this.#maxHoles} empty slots`);
       this.any(items[index]);
     }
     this.#depth--;
