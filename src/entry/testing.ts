@@ -37,6 +37,7 @@ import { withSystem } from "../services/gateway/assembly.ts";
 import { runningJobs } from "../services/jobs/client/client.ts";
 import type { UntypedQueues } from "../services/jobs/client/types.ts";
 import { viewstampJobs } from "../services/jobs/machine/machine.ts";
+import { prefixOrderOf } from "../services/kv/client/prefix-order.ts";
 import { kv } from "../services/kv/machine.ts";
 import { locks } from "../services/locks/machine/machine.ts";
 import { TestClock } from "../testing/clock.ts";
@@ -162,6 +163,8 @@ export async function openTest<
   const stoppedClock = new TestClock({ ...real, setTimer: () => ({ cancel() {} }) }, date);
   const kvCore = coreOn(stoppedClock);
   kvCore.refusal = () => core.refusal?.();
+  // The writes of both cores keep one order.
+  prefixOrderOf(core);
   kvCore.defer = (...command) => core.defer?.(...command);
   const testApp: TestApp = {
     ...app,

@@ -143,6 +143,11 @@ export interface ClientCore {
   onSession(handler: (change: SessionChange) => void): () => void;
   /** How long `close` waits for the cluster. */
   readonly closeMs?: number | undefined;
+  /**
+   * The time limit of a call that has none of its own.
+   * @internal
+   */
+  readonly timeoutMs?: number | undefined;
   /** @internal */
   readonly services?: readonly ClientService[] | undefined;
   /** @internal */

@@ -125,13 +125,13 @@ export class PromiseClient implements AdminCore, EngineObserver {
   readonly services: readonly ClientService[];
   readonly writes: AcceptedWrites;
   readonly holds: Holds = new Holds();
+  readonly timeoutMs: number;
   readonly #engine: CallEngine;
   readonly #reservedSlots: ClientOptions["reservedSlots"];
   readonly #sessionHandlers: Handlers<[SessionChange]>;
   readonly #noticeHandlers = new Map<string, Handlers<[unknown, SessionId]>>();
   readonly #machines: ReadonlyMap<string, CalledMachine>;
   readonly #services: ReadonlyMap<string, ClientService>;
-  readonly #timeoutMs: number;
   refusal: ClientCore["refusal"];
   defer: ClientCore["defer"];
   #closing: Promise<void> | undefined;
@@ -149,7 +149,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
     const unlisted = this.services.flatMap(({ machine }) => machine ?? []);
     this.#machines = new Map([...unlisted, ...options.machines].map((machine) => [machine.name, machine]));
     this.#services = new Map(this.services.map((service) => [service.name, service]));
-    this.#timeoutMs = timeoutMs;
+    this.timeoutMs = timeoutMs;
     this.#reservedSlots = options.reservedSlots;
     this.#sessionHandlers = new Handlers(options.environment);
     this.#engine = makeEngine(this);
@@ -248,7 +248,7 @@ export class PromiseClient implements AdminCore, EngineObserver {
           reject(error);
         }
       };
-      const { known = "", timeoutMs = this.#timeoutMs, signal, onTrouble, onUnchanged, series } = options;
+      const { known = "", timeoutMs = this.timeoutMs, signal, onTrouble, onUnchanged, series } = options;
       // A pull may wait for days, and must not keep a shared buffer alive.
       const body = series?.body ?? this.#encode(machine, query, input, options).slice();
       if (series !== undefined) series.body = body;

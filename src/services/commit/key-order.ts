@@ -1,13 +1,15 @@
 /**
  * Keeps a client's writes to each key in the order of its calls, although a commit may have to wait in the queue of the
- * jobs client. A write that shares a key with an unsent one joins that queue behind it. Other writes are sent at once.
+ * jobs client. A write that shares a key with an unsent one joins that queue behind it. Other writes go on at once.
+ * Those whose turn has come may still wait for a prefix delete, in `PrefixOrder`.
  * @module
  */
 
 import type { CallOptions, ClientCore, CommandOptions } from "../../kernel/client/contract.ts";
 import { decodeCall, encodeCall } from "../../kernel/protocol/calls.ts";
 import type { OrderedCalls } from "../jobs/client/connection.ts";
-import { KV_COMMANDS, PREFIX_COMMANDS } from "../kv/client/service.ts";
+import { hasPlace, type PrefixOrder, prefixOrderOf } from "../kv/client/prefix-order.ts";
+import { type Write as KeyWrite, type Touched, touchedBy } from "../kv/client/touched.ts";
 
 /** Marks the options of a command that has had its turn. */
 const IN_TURN = Symbol("in turn");
@@ -15,21 +17,12 @@ const IN_TURN = Symbol("in turn");
 /** A key or a prefix that unsent writes touch. `OrderedCalls` orders the calls of a lane as it does those of a queue. */
 interface Lane {
   readonly name: string;
-  readonly kind: "key" | "prefix";
+  readonly kind: Touched["kind"];
   /** The unsent writes that name it. Those that only overlap with it do not keep it alive. */
   unsent: number;
 }
 
-/** What a write changes or checks. */
-interface Touched {
-  readonly kind: Lane["kind"];
-  readonly names: readonly string[];
-}
-
-export interface Write {
-  readonly machine: string;
-  readonly command: string;
-  readonly input: unknown;
+export interface Write extends KeyWrite {
   /** The queues of its jobs. */
   readonly queues: readonly string[];
 }
@@ -46,15 +39,17 @@ export function keyOrderOf(core: ClientCore, calls: OrderedCalls): KeyOrder {
 export class KeyOrder {
   readonly #core: ClientCore;
   readonly #calls: OrderedCalls;
+  readonly #prefixOrder: PrefixOrder;
   readonly #lanes: Readonly<Record<Lane["kind"], Map<string, Lane>>> = { key: new Map(), prefix: new Map() };
 
   constructor(core: ClientCore, calls: OrderedCalls) {
     this.#core = core;
     this.#calls = calls;
+    this.#prefixOrder = prefixOrderOf(core);
     core.defer = (machine, command, input, options) => {
-      if (this.#isEmpty || machine !== "kv" || !KV_COMMANDS.includes(command) || IN_TURN in options) return undefined;
       const write = { machine, command, input, queues: [] };
-      return this.mustWait(write) ? this.enqueue(write, options) : undefined;
+      const waits = !(IN_TURN in options || hasPlace(options)) && this.mustWait(write);
+      return waits ? this.enqueue(write, options) : this.#prefixOrder.defer(write, options);
     };
   }
 
@@ -66,7 +61,13 @@ export class KeyOrder {
   /** Sends a write in its turn. The input is copied, because the caller may change it meanwhile. */
   async enqueue(write: Write, options: CommandOptions): Promise<unknown> {
     const body = encodeCall(write.machine, write.command, write.input).slice();
-    return this.#inTurn(write, options, body.length, (execute, left) => execute(decodeCall(body).input, left));
+    return this.#inTurn(write, options, body.length, (execute, left) => {
+      const { input } = decodeCall(body);
+      const send = (): Promise<unknown> => execute(input, left);
+      // Later adds must not overtake its jobs.
+      const waits = write.queues.length > 0 && this.#prefixOrder.mustWait({ ...write, input });
+      return waits ? this.#calls.reserving(write.queues, send) : send();
+    });
   }
 
   /** For a write whose `send` first stages large values of this size. Its queues and keys wait until it has ended. */
@@ -83,10 +84,13 @@ export class KeyOrder {
 
   async #inTurn(
     write: Write,
-    { session, ...options }: CommandOptions,
+    given: CommandOptions,
     bytes: number,
     send: (execute: Execute, options: CommandOptions, places: readonly unknown[]) => Promise<unknown>,
   ): Promise<unknown> {
+    // The queue neither accepts a session nor keeps the marks of other modules.
+    const kept = { ...given };
+    const { session, ...options } = kept;
     const touched = touchedBy(write);
     const lanes = this.#join(touched);
     const places = [...write.queues, ...this.#overlapping(touched)];
@@ -96,8 +100,7 @@ export class KeyOrder {
       this.#leave(lanes.splice(0));
       return reply;
     };
-    const run = (left: CallOptions): Promise<unknown> =>
-      send(execute, session === undefined ? left : { ...left, session }, places);
+    const run = (left: CallOptions): Promise<unknown> => send(execute, { ...kept, ...left }, places);
     try {
       return await this.#calls.call(options, run, bytes, places);
     } finally {
@@ -126,12 +129,4 @@ export class KeyOrder {
   #leave(lanes: readonly Lane[]): void {
     for (const lane of lanes) if (--lane.unsent === 0) this.#lanes[lane.kind].delete(lane.name);
   }
-}
-
-/** Only the nodes check a commit's writes, so the input may have any shape. */
-function touchedBy({ command, input }: Write): Touched {
-  if (typeof input === "string") return { kind: PREFIX_COMMANDS.includes(command) ? "prefix" : "key", names: [input] };
-  const { checks, writes } = Object(input);
-  const keys = [input, checks, writes].flat().map((one) => Object(one).key);
-  return { kind: "key", names: keys.filter((key) => typeof key === "string") };
 }

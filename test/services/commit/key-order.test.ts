@@ -15,7 +15,11 @@ const LARGE = "x".repeat(140_000);
 const slowCommit = (app, request, options?) => app.commit({ ...request, jobs: [{ queue: "q", data: LARGE }] }, options);
 const storedAt = async (app, key: string) => (await app.kv.get(key))?.value;
 
-async function run(seed: number): Promise<void> {
+/** Makes a delete of the prefix take two batches, the second of which has the other keys. */
+const fill = (app, prefix: string) =>
+  app.kv.transact({ writes: Array.from({ length: 1000 }, (_, n) => ({ key: `${prefix}!${n}`, value: "" })) });
+
+async function run(seed: number, hasLongDeletes = false): Promise<void> {
   await using app = await openTest();
   const random = new Random(seed);
   const model = new Map<string, number>();
@@ -64,7 +68,16 @@ async function run(seed: number): Promise<void> {
     () => {
       const prefix = random.pick(PREFIXES);
       const deleted = KEYS.filter((key) => key.startsWith(prefix) && model.delete(key)).length;
-      expect(app.kv.deletePrefix(prefix), { deleted, more: false });
+      const deletion = app.kv.deletePrefix(prefix);
+      // Deletes of several batches that run side by side share the keys.
+      if (hasLongDeletes) calls.push(deletion);
+      else expect(deletion, { deleted, more: false });
+    },
+    () => {
+      const prefix = random.pick(PREFIXES);
+      for (const key of KEYS) if (key.startsWith(prefix)) model.delete(key);
+      if (hasLongDeletes) calls.push(fill(app, prefix));
+      calls.push(app.kv.deletePrefix(prefix));
     },
     () => calls.push(app.jobs.add(job().queue, job().data)),
     (key) => {
@@ -85,6 +98,64 @@ async function run(seed: number): Promise<void> {
 
 test("generated writes, commits and prefix deletes give what they give one by one", async () => {
   for (let seed = SEED; seed < SEED + sample(8, 40); seed++) await run(seed);
+});
+
+test("so do those with prefix deletes of several batches", async () => {
+  for (let seed = SEED; seed < SEED + sample(1, 20); seed++) await run(seed, true);
+});
+
+test("a long prefix delete spares later writes, keeps the order of jobs, and holds up nothing else", async () => {
+  await using app = await openTest();
+  await Promise.all(["a/", "a/0", "a/1"].map((prefix) => fill(app, prefix)));
+  const deletion = app.kv.deletePrefix("a/");
+  const abort = new AbortController();
+  const aborted = app.kv.put({ key: "a/x", value: "" }, { signal: abort.signal }).catch(String);
+  const writes = [
+    app.kv.put({ key: "a/y", value: "" }),
+    app.commit({ writes: [{ key: "a/z", value: "" }], jobs: [{ queue: "q", data: "first" }] }),
+    app.jobs.add("q", "second"),
+  ];
+  abort.abort("enough");
+  const others = Promise.all([app.kv.increment({ key: "b" }), app.kv.increment({ key: "b" })]);
+  assert.is(await Promise.race([deletion, others.then(() => "others")]), "others");
+  assert.equal([await deletion, await aborted], [{ deleted: 3000, more: false }, "enough"]);
+  await Promise.all(writes);
+  assert.equal(
+    (await app.kv.list({ prefix: "a/" })).entries.map(({ key }) => key),
+    ["a/y", "a/z"],
+  );
+  const taken: unknown[] = [];
+  app.jobs.work("q", ({ data }) => void taken.push(data));
+  await app.advance(0);
+  assert.equal(taken, ["first", "second"]);
+});
+
+test("no command passes a write that waits for a short prefix delete", async () => {
+  await using app = await openTest();
+  const lock = await app.locks.acquire("l");
+  const order: string[] = [];
+  const calls = {
+    delete: app.kv.deletePrefix("a/"),
+    put: app.kv.put({ key: "a/1", value: "" }),
+    marker: app.kv.put({ key: "ready", value: "" }),
+    add: app.jobs.add("q", 0),
+    release: lock.release(),
+  };
+  await Promise.all(Object.entries(calls).map(([name, call]) => call.then(() => order.push(name))));
+  assert.equal(order.slice(0, 3), ["delete", "put", "marker"]);
+});
+
+test("a job.call follows an earlier commit with a large job", async () => {
+  await using app = await openTest();
+  app.jobs.work("r", async (job) => {
+    const commit = app.commit({
+      writes: [{ key: "k", value: "first" }],
+      jobs: [{ queue: "q", data: LARGE.repeat(20) }],
+    });
+    await Promise.all([commit, job.call("put", app.kv.put, { key: "k", value: "second" })]);
+  });
+  await app.jobs.result("r", (await app.jobs.add("r", 0)).id);
+  assert.is(await storedAt(app, "k"), "second");
 });
 
 test("a put follows an earlier commit with a large job", async () => {

@@ -87,6 +87,19 @@ test("a client and the edge client cover every key", async () => {
   await coversAll(edgeClient({ cluster: urls, timeoutMs: PATIENT_CLIENT.timeoutMs }).kv);
 });
 
+test("a client without jobs spares its later writes, and close sends them", async () => {
+  const { urls } = await Cluster.ready(["a"]);
+  const options = { ...PATIENT_CLIENT, cluster: urls, machine: kv };
+  await using client = await connect(options);
+  await fill(client, "p/", 1500, "x", 750);
+  await Promise.all([client.deletePrefix("p/"), client.put({ key: "p/z", value: "new" }), client.close()]);
+  await using reader = await connect(options);
+  assert.equal(
+    (await reader.list({ prefix: "p/" })).entries.map(({ key }) => key),
+    ["p/z"],
+  );
+});
+
 test("HTTP lists every key, and refuses a conditional write that does not state the key's lifetime", async () => {
   const { urls } = await Cluster.ready(["a"]);
   await using client = await connect({ ...PATIENT_CLIENT, cluster: urls, machine: kv });

@@ -10,6 +10,7 @@ import type { KvDeleted } from "../calls.ts";
 import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
 import { entryBytes, type KvEntry } from "../values.ts";
 import { sendNeverEarly } from "./never-early.ts";
+import { asOneDeletion } from "./prefix-order.ts";
 
 /** The most that `list` without a limit collects. */
 export const MAX_LISTING_BYTES: number = 16 * 1024 * 1024;
@@ -45,7 +46,7 @@ export function wholeCalls(
     (prefix, given) =>
       asOneWrite(core.writes, given, (options) => {
         const left = sharing(options);
-        return deleteAll(() => call(prefix, left()));
+        return asOneDeletion(core, (mark) => deleteAll(() => call(prefix, mark(left()))));
       });
   const writing = (call: Calls["compareAndSet"]): Calls["compareAndSet"] =>
     asCommand(commandOf(call), (input: unknown, options?: CallOptions) => {
