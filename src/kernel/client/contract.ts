@@ -148,6 +148,11 @@ export interface ClientCore {
    * @internal
    */
   readonly timeoutMs?: number | undefined;
+  /**
+   * Whether half of `maxOutstanding` calls are in progress.
+   * @internal
+   */
+  readonly isCrowded?: boolean | undefined;
   /** @internal */
   readonly services?: readonly ClientService[] | undefined;
   /** @internal */

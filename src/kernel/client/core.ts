@@ -118,7 +118,7 @@ export type CallEngine = Pick<
   | "linger"
   | "close"
 > &
-  Partial<Pick<Engine, "peekSession" | "clusterId" | "closeMs" | "isCutOff">>;
+  Partial<Pick<Engine, "peekSession" | "clusterId" | "closeMs" | "isCutOff" | "isCrowded">>;
 
 export class PromiseClient implements AdminCore, EngineObserver {
   readonly environment: Environment;
@@ -285,6 +285,10 @@ export class PromiseClient implements AdminCore, EngineObserver {
 
   get clusterId(): string | undefined {
     return this.#engine.clusterId;
+  }
+
+  get isCrowded(): boolean {
+    return this.#engine.isCrowded === true;
   }
 
   get closeMs(): number | undefined {

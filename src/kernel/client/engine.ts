@@ -167,6 +167,10 @@ export class Engine implements PrimaryFinderOwner, AnswerOwner, AuthenticationOw
     return this.#keeper.live === undefined && this.#finder.link === undefined && this.#addresses.areAllMissing;
   }
 
+  get isCrowded(): boolean {
+    return 2 * this.#deadlines.size >= this.#settings.maxOutstanding;
+  }
+
   /** Begins a call, or rejects it at once. `slots` replaces `maxOutstanding` for this call. */
   begin(
     what: string,

@@ -87,16 +87,17 @@ test("a client and the edge client cover every key", async () => {
   await coversAll(edgeClient({ cluster: urls, timeoutMs: PATIENT_CLIENT.timeoutMs }).kv);
 });
 
-test("a client without jobs spares its later writes, and close sends them", async () => {
+test("a client without jobs spares its later writes, however many, and close sends them", async () => {
   const { urls } = await Cluster.ready(["a"]);
   const options = { ...PATIENT_CLIENT, cluster: urls, machine: kv };
-  await using client = await connect(options);
+  await using client = await connect({ ...options, maxOutstanding: 16 });
   await fill(client, "p/", 1500, "x", 750);
-  await Promise.all([client.deletePrefix("p/"), client.put({ key: "p/z", value: "new" }), client.close()]);
+  const keys = Array.from({ length: 40 }, (_, n) => `p/z${10 + n}`);
+  await Promise.all([client.deletePrefix("p/"), ...keys.map((key) => client.put({ key, value: "" })), client.close()]);
   await using reader = await connect(options);
   assert.equal(
     (await reader.list({ prefix: "p/" })).entries.map(({ key }) => key),
-    ["p/z"],
+    keys,
   );
 });
 

@@ -88,6 +88,8 @@ export class PrefixOrder {
   /** How many waiting writes touch each key and each prefix. */
   readonly #counts: Readonly<Record<Touched["kind"], Map<string, number>>> = { key: new Map(), prefix: new Map() };
   #waitingBytes = 0;
+  /** The commands that have waited here, and have no reply yet. */
+  #inFlight = 0;
 
   constructor(core: ClientCore) {
     this.#core = core;
@@ -105,7 +107,6 @@ export class PrefixOrder {
     const sweep = options[DELETION]?.sweep;
     if (sweep !== undefined && !(RELEASED in options)) this.#noteLong(sweep);
     if (hasPlace(options)) return undefined;
-    if (write.command === "deletePrefix") this.#sendDoomed(touchedBy(write));
     if (this.mustWait(write)) return asOneWrite(this.#core.writes, options, (given) => this.#enqueue(write, given));
     this.#noteSweep(write, options);
     return undefined;
@@ -156,19 +157,20 @@ export class PrefixOrder {
     const all = [...this.#waiting];
     for (const waiting of all) this.#count(waiting, -1);
     for (const waiting of all) {
-      const stays = this.#conflicts(waiting.command, waiting.touched);
+      const { command, touched } = waiting;
+      const stays = this.#conflicts(command, touched) || (touched.names.length > 0 && this.#core.isCrowded === true);
       this.#count(waiting, 1);
       if (!stays) this.#remove(waiting).send();
     }
   }
 
-  /** A put need not wait if the next delete removes its key anyway. So one busy prefix takes no round trip for each put. */
-  #sendDoomed(deleted: Touched): void {
-    const [prefix] = deleted.names;
-    if (deleted.kind !== "prefix" || prefix === undefined) return;
-    const mayGo = ({ command, touched }: Waiting): boolean =>
-      (command === "put" && overlaps(touched, prefix)) || !this.#isSwept(command, touched);
-    this.#drain(mayGo);
+  /** A put need not wait if a later delete removes its key anyway. So one busy prefix takes no round trip for each put. */
+  #mayGo({ command, touched }: Waiting): boolean {
+    if (!this.#isSwept(command, touched)) return true;
+    if (command !== "put" || !this.#counts.prefix.keys().some((prefix) => overlaps(touched, prefix))) return false;
+    return this.#waiting
+      .values()
+      .some((later) => later.command === "deletePrefix" && overlaps(touched, later.touched.names[0]!));
   }
 
   #enqueue(write: Write, options: Marked): Promise<unknown> {
@@ -191,7 +193,12 @@ export class PrefixOrder {
         const { input } = decodeCall(body);
         const leftMs = Math.max(1, Math.ceil(deadline - environment.now()));
         this.#noteSweep({ machine, command, input }, released);
-        resolve(core.execute(machine, command, input, { ...released, timeoutMs: leftMs }));
+        this.#inFlight++;
+        const reply = core.execute(machine, command, input, { ...released, timeoutMs: leftMs });
+        void reply.then(resolve, reject).then(() => {
+          this.#inFlight--;
+          this.#drain();
+        });
       };
       const giveUp = (error: unknown): void => {
         this.#remove(waiting).reject(error);
@@ -220,15 +227,17 @@ export class PrefixOrder {
       };
       this.#waiting.add(waiting);
       this.#count(waiting, 1);
+      if (waiting.touched.kind === "prefix") this.#drain();
     });
   }
 
-  #drain(mayGo = ({ command, touched }: Waiting): boolean => !this.#isSwept(command, touched)): void {
+  #drain(): void {
     for (const waiting of this.#waiting) {
       // A session that has run out ends here, and takes the writes that relied on it along.
       void this.#core.session;
       if (!this.#waiting.has(waiting)) continue;
-      if (!mayGo(waiting)) return;
+      // A long delete gathers more writes than the client could send at once.
+      if (!this.#mayGo(waiting) || (this.#inFlight > 0 && this.#core.isCrowded)) return;
       this.#remove(waiting).send();
     }
   }
