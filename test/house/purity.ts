@@ -84,6 +84,7 @@ function isContract({ path }: Source, node: ts.Node): boolean {
 const carriesDates = [
   "src/kernel/protocol/codec/values.ts",
   "src/kernel/protocol/hold-text.ts",
+  "src/kernel/machine/carried.ts",
   "src/kernel/machine/definition.ts",
   "src/services/jobs/machine/outbox.ts",
   "src/kernel/machine/plain/data.ts",

@@ -38,7 +38,7 @@ export const NO_DATE: Uint8Array = encodeReply({
   text: "the cluster has not agreed on the date yet; if this lasts, see the notes of viewstamp status",
 });
 
-type HintsByName = Readonly<Record<string, (state: object, input: unknown, session: SessionId) => unknown>>;
+type HintsByName = Partial<Record<string, (state: object, input: unknown, session: SessionId) => unknown>>;
 
 export class Calls {
   /** What each command added when it last used its outbox. Only the primary's admission consults this, never execution. */
