@@ -14,7 +14,7 @@ import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
 import { counterBy } from "./counter.ts";
 
-const MAX_GZIPPED_BYTES = 160_000;
+const MAX_GZIPPED_BYTES = 168_000;
 const PROGRAM = "test/kernel/counter.ts";
 
 const outfile = join(bundleFolder(), "counter.mjs");

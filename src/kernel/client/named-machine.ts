@@ -20,7 +20,10 @@ type ListOfAll<Name, Left = Name, List extends readonly unknown[] = readonly []>
   ? List
   : ListOfAll<Name, Exclude<Left, OneOf<Left>>, readonly [...List, Name]>;
 
-/** What a client must be told about a machine of which it has only the type. */
+/**
+ * What a client must be told about a machine of which it has only the type.
+ * @internal
+ */
 export interface NamedMachine<Of extends AnyMachine> {
   /** The machine's name. A built-in machine needs its definition, which has further methods. */
   readonly machine: Of extends { readonly client: { readonly methods: object } } ? never : Of["name"];

@@ -3,7 +3,10 @@
  * @module
  */
 
-/** A value as a call or a notice delivers it: each `Buffer` in it arrives as a `Uint8Array`. */
+/**
+ * A value as a call or a notice delivers it: each `Buffer` in it arrives as a `Uint8Array`.
+ * @internal
+ */
 export type Carried<Value> = [WithoutBuffers<Value>] extends [Value] ? Value : WithoutBuffers<Value>;
 
 /** A `Buffer` is recognized by a method, so that programs need no types of Node. */
@@ -32,5 +35,8 @@ type ItemsWithoutBuffers<Items extends readonly unknown[]> = Items[number][] ext
     : readonly WithoutBuffers<Items[number]>[]
   : { [Index in keyof Items]: WithoutBuffers<Items[Index]> };
 
-/** No value has this type unless `Value` is known to contain a `Buffer`, so a generic one never does. */
+/**
+ * No value has this type unless `Value` is known to contain a `Buffer`, so a generic one never does.
+ * @internal
+ */
 export type IfBuffersIn<Value> = [WithoutBuffers<Value>] extends [Value] ? never : unknown;
