@@ -617,6 +617,8 @@ export interface WorkReply {
       readonly isUndoing?: true;
       /** See `Undoing`. */
       readonly suspendedAt?: number;
+      /** See `Undoing`. */
+      readonly isByStep?: true;
     })[];
   /**
    * Jobs that have lost their last attempt, or given up an undo. One worker from level 4 on is told of each. Their

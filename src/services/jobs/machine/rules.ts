@@ -133,6 +133,8 @@ const FIRST_VERSIONS = {
   leadsFamilies: 8,
   /** A streamed value may be as large as a step's result. */
   streamsLargeValues: 8,
+  /** For a worker from level 6 on, an undo that a deploy has added to a finished step runs at that step's place. */
+  undoesByStep: 8,
 } as const;
 
 export type JobsRules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

@@ -21,7 +21,7 @@ import {
   UNDO_ATTEMPTS_AT_QUOTA,
 } from "./limits.ts";
 import { cut } from "./state/encoded.ts";
-import { hasUndosLeft, type Job, type Undoing, withExtras } from "./state/rows.ts";
+import { defined, hasUndosLeft, isUndoing, type Job, type Undoing, type UndoTries, withExtras } from "./state/rows.ts";
 import type { Tables } from "./state/tables.ts";
 import { FAULT_TEXTS, type JournalRecord } from "./workers/reports.ts";
 
@@ -33,6 +33,19 @@ export function withUndoing(job: Job, changes: Partial<Undoing>): Job {
   return { ...job, extras: { ...job.extras, undoing: { ...job.extras.undoing!, ...changes } } };
 }
 
+/** For a job that a worker of this level takes. A worker below level 6 knows only the order of the notes. */
+export function withUndoOrder({ rules }: Execution, job: Job, level: number = 0): Job {
+  if (!rules.undoesByStep || !isUndoing(job)) return job;
+  return withUndoing(job, { isByStep: level >= 6 || undefined });
+}
+
+/** Whether the row's tries are those of another undo, which a run in the other order has tried. */
+function hasTriedOther(journal: Journal, { tries, isByStep }: Undoing, call: string): boolean {
+  if (tries === undefined || tries.isByStep === isByStep) return false;
+  const tried = nextUndo(journal, tries.isByStep);
+  return tried !== undefined && callOf(tried) !== call;
+}
+
 /** Counts a failed try of the next undo. The row's `at` is when the job may go on. */
 export function afterFailedTry(
   { tables, date, rules }: Execution,
@@ -40,18 +53,24 @@ export function afterFailedTry(
   outcome: Pick<AttemptOutcome, "error" | "next">,
 ): Job {
   const journal = new Journal(tables, job);
-  const note = nextUndo(journal);
+  const undoing = job.extras.undoing!;
+  const { tries, isByStep } = undoing;
+  const note = nextUndo(journal, isByStep);
   if (note === undefined) return job;
   const { next } = outcome;
   const [planned, backoffMs] = note.plan!;
   const attempts =
     next?.type === "crowded" && rules.endsSagasAtQuota ? Math.min(planned, UNDO_ATTEMPTS_AT_QUOTA) : planned;
-  const { count = 0, since = date } = job.extras.undoing!.tries ?? {};
+  const own: Partial<UndoTries> | undefined = hasTriedOther(journal, undoing, callOf(note))
+    ? { count: tries!.otherCount ?? 0, otherCount: tries!.count }
+    : tries;
+  const { count = 0, since = date, otherCount } = own ?? {};
   const error = fittedError(tables, cut(outcome.error ?? "it asked to be tried later", SHOWN_ERROR_LENGTH));
   if (count + 1 < attempts && next?.type !== "fail") {
     let ms = next?.type === "retry" ? Math.ceil(next.ms) : backoffOf({ backoffMs, attempt: count + 1 });
     if (next?.type === "retry" && rules.delaysRetries) ms = postponementOf(ms, backoffMs);
-    return withUndoing({ ...job, at: date + ms }, { tries: { count: count + 1, since, error } });
+    const counted = { count: count + 1, since, error, ...defined({ isByStep, otherCount }) };
+    return withUndoing({ ...job, at: date + ms }, { tries: counted });
   }
   const ended = endUndo(journal, job, callOf(note), { state: "failed", at: date, error });
   const unreported = NOT_UNDONE + describe(journal, { ...note, state: "failed", error });
@@ -71,6 +90,11 @@ export function endUndo(
   end: Pick<JournalRecord, "state" | "at" | "ms" | "error">,
 ): Job {
   const { tries } = job.extras.undoing!;
+  if (hasTriedOther(journal, job.extras.undoing!, call)) {
+    const { otherCount, ...kept } = tries!;
+    noteUndo(journal, call, { ...end, value: otherCount });
+    return withUndoing(job, { tries: kept, hasUndone: true });
+  }
   const earlier = tries && {
     ms: Math.max(0, end.at - tries.since),
     value: tries.count,

@@ -115,8 +115,13 @@ export class UndoRun extends Run implements StepRun, JournalReader {
 
   /** Call when the whole journal has come. Rejects with the error of a failed try. */
   async run(handler: () => unknown): Promise<void> {
-    const due = dueUndos(this.#records);
+    const { taken, owner } = this.#attempt;
+    const byNote = dueUndos(this.#records);
+    const byStep = byNote.toSorted((a, b) => b.place - a.place);
+    const due = taken.isByStep ? byStep : byNote;
     if (due.length === 0) return;
+    // The worker took the job before it could tell its level. It hands the job back, and tells it in the same call.
+    if (owner.hasVersion8 && due.some((undo, index) => undo !== byStep[index])) return;
     this.#target = due[0]!.name;
     for (const record of journalAtStartOf(this.#target, this.#records)) {
       this.#replay.add(record);
@@ -285,16 +290,27 @@ function refusedUndo(name: string, undo: Undo): Undo {
   return { ...undo, run: () => Promise.reject(new PermanentError(undoInsideLock(name).message)) };
 }
 
-/** Newest first. Each has a copy of its call's result, since the replayed handler may change its own. */
-function dueUndos(records: readonly JournalRecord[]): { readonly name: string; readonly value: unknown }[] {
-  const latest = new Map(records.map((record) => [record.name, record]));
-  const notes = records.filter((one) => one.kind === "undo" && one.state === "due" && latest.get(one.name) === one);
-  return notes.reverse().map((note) => {
-    const call = latest.get(callOf(note));
+interface DueUndo {
+  readonly name: string;
+  /** A copy of the call's result, since the replayed handler may change its own. */
+  readonly value: unknown;
+  /** The index of the record that has the result, as in the machine's `nextUndo`. */
+  readonly place: number;
+}
+
+/** The newest note first. */
+function dueUndos(records: readonly JournalRecord[]): DueUndo[] {
+  const latest = new Map(records.map(({ name }, index) => [name, index]));
+  const undos = records.flatMap((note, index) => {
+    if (note.kind !== "undo" || note.state !== "due" || latest.get(note.name) !== index) return [];
+    const name = callOf(note);
+    const end = latest.get(name) ?? index;
     // The note has the result of a try that returned after its time limit.
-    const { value, buffers } = call?.state === "done" ? call : note;
-    return { name: callOf(note), value: revive(copyOf(value), buffers) };
+    const place = records[end]!.state === "done" ? end : index;
+    const { value, buffers } = records[place]!;
+    return { name, value: revive(copyOf(value), buffers), place };
   });
+  return undos.reverse();
 }
 
 /** The handler may have reached the call only through a failure that a later attempt has forgotten. */

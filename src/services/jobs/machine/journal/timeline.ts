@@ -95,7 +95,7 @@ function entriesOf(tables: Tables, job: Job): TimelineEntry[] {
     });
   }
   const { tries } = job.extras.undoing ?? {};
-  const next = tries && nextUndo(journal);
+  const next = tries && nextUndo(journal, tries.isByStep);
   if (tries !== undefined && next !== undefined) {
     const until = job.state === "delayed" ? job.at : undefined;
     const undo = {

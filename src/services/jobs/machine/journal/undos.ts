@@ -7,7 +7,7 @@ import { hasUndosLeft, type Job, type Undos } from "../state/rows.ts";
 import type { JournalRecord } from "../workers/reports.ts";
 import type { RecordInput } from "./calls.ts";
 import type { Journal } from "./journal.ts";
-import { IN_DOUBT, NOT_UNDONE, undoNameOf } from "./notes.ts";
+import { callOf, IN_DOUBT, NOT_UNDONE, undoNameOf } from "./notes.ts";
 
 export const NO_UNDOS: Undos = { started: 0, children: 0, stuck: 0, due: 0, failed: 0, floor: -1 };
 
@@ -24,8 +24,22 @@ export function* latestUndos(journal: Journal, state: JournalRecord["state"]): G
   }
 }
 
-export function nextUndo(journal: Journal): JournalRecord | undefined {
-  return journal.undos?.due ? latestUndos(journal, "due").next().value : undefined;
+/**
+ * The due undo of the call that ended last, or without `isByStep` the one that was noted last. They differ only if a
+ * deploy has added an undo to a finished call. The worker's `dueUndos` must give the same orders.
+ */
+export function nextUndo(journal: Journal, isByStep: boolean | undefined): JournalRecord | undefined {
+  if (!journal.undos?.due) return undefined;
+  let next: JournalRecord | undefined;
+  // No note precedes its place, so the search ends at the latest place that it has found.
+  for (let index = journal.length - 1, latest = -1; index > latest; index--) {
+    const note = journal.head(index);
+    if (note.kind !== "undo" || note.state !== "due" || journal.indexOf(note.name) !== index) continue;
+    const call = callOf(note);
+    const place = isByStep && journal.latest(call)?.state === "done" ? journal.indexOf(call)! : index;
+    if (place > latest) [next, latest] = [note, place];
+  }
+  return next;
 }
 
 /** Appends a note, and keeps the row's summary equal to the sum over the last notes. */

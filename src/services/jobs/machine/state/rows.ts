@@ -171,6 +171,17 @@ export interface Undos {
   readonly floor: number;
 }
 
+/** The failed tries of the next undo. */
+export interface UndoTries {
+  readonly count: number;
+  readonly since: number;
+  readonly error: string;
+  /** The order in which that undo is next. See `Undoing`. */
+  readonly isByStep?: true | undefined;
+  /** The count of the undo that is next in the other order, so that workers which take turns still use up both. */
+  readonly otherCount?: number | undefined;
+}
+
 export interface Undoing {
   /** Whether a retry has repeated the undos that were left. */
   readonly wasReopened?: true | undefined;
@@ -179,8 +190,9 @@ export interface Undoing {
   readonly error: string | undefined;
   /** The token of the attempt that was running when undoing began. */
   readonly stopping: bigint | undefined;
-  /** The failed tries of the next undo. */
-  readonly tries?: { readonly count: number; readonly since: number; readonly error: string } | undefined;
+  /** Whether the latest run takes the undos in the order of their steps. Otherwise it takes that of their notes. */
+  readonly isByStep?: true | undefined;
+  readonly tries?: UndoTries | undefined;
   /** Whether an undo has been tried, so that the job can no longer continue. */
   readonly hasUndone?: true;
   /** The length of the journal at the suspension in which the job was cancelled. No step was under way then. */

@@ -31,8 +31,9 @@ export function detailsOf(tables: Tables, job: Job): Partial<WorkReply["jobs"][n
     return isLastAttempt(tables, job)
       ? { idempotencyKey, isLast: true, ...defined({ wasCutOff: job.extras.wasCutOff }) }
       : { idempotencyKey };
-  const [, , attempt = job.attempt] = nextUndo(new Journal(tables, job))?.plan ?? [];
-  return { idempotencyKey, attempt, isUndoing: true, ...defined({ suspendedAt: job.extras.undoing!.suspendedAt }) };
+  const { suspendedAt, isByStep } = job.extras.undoing!;
+  const [, , attempt = job.attempt] = nextUndo(new Journal(tables, job), isByStep)?.plan ?? [];
+  return { idempotencyKey, attempt, isUndoing: true, ...defined({ suspendedAt, isByStep }) };
 }
 
 /**

@@ -46,6 +46,7 @@ import {
   workerKey,
 } from "../state/rows.ts";
 import type { Tables } from "../state/tables.ts";
+import { withUndoOrder } from "../undoing.ts";
 import { beginAttempt, endAttempt, handBack, type Loss, loseAttempt } from "./attempts.ts";
 import { DETAIL_BYTES, detailsOf, takeUnreported, wantsDetails } from "./hand-over.ts";
 import { freeKey, keepKeys, keptKeysOf } from "./kept-keys.ts";
@@ -191,7 +192,7 @@ function take(
     bytes += sizeOf(job) + (wantsDetails(input) ? DETAIL_BYTES : 0);
     if (bytes > maxBytes && taken.length > 0) break;
     const token = (BigInt(execution.seqno) << TOKEN_SHIFT) + BigInt(taken.length);
-    const running = beginAttempt(execution, job, worker, token);
+    const running = beginAttempt(execution, withUndoOrder(execution, job, level), worker, token);
     const { id, data, key, attempt, slot, extras } = running;
     const [journal, journalBytes = 0] = extras.journal
       ? new Journal(tables, running).page(0, maxBytes - bytes, date)
