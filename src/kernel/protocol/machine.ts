@@ -39,6 +39,8 @@ export interface Asker {
   readonly subject?: string | undefined;
   /** Called if the query reads the subject or the rights. Its result then holds only for callers with the same ones. */
   readonly onCallerRead?: ((part: "subject" | "rights") => void) | undefined;
+  /** Like `onCallerRead` for the subject alone, which spares a query the cost of watching its rights. */
+  readonly onSubjectRead?: (() => void) | undefined;
 }
 
 export interface ReplyCheck {

@@ -204,6 +204,7 @@ function giveSubject(ctx: object, { machines }: MachineInstance, asker: Asker | 
   const subject = new SubjectReader(machines, asker?.subject);
   const get = (): string | undefined => {
     asker?.onCallerRead?.("subject");
+    asker?.onSubjectRead?.();
     return subject.read();
   };
   Object.defineProperty(ctx, "subject", { get });

@@ -7,7 +7,9 @@
  */
 import { timeout } from "../../config/timeouts.ts";
 import { decodeCall, encodeReply } from "../../protocol/calls.ts";
+import { encodeValue } from "../../protocol/codec/values.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
+import type { Asker } from "../../protocol/machine.ts";
 import { hasFeature, SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { SlowQuery } from "../../protocol/messages.ts";
 import type { NodeId } from "../../protocol/view.ts";
@@ -41,13 +43,15 @@ const FORGET_MS = 600_000;
 
 export class SlowQueries {
   readonly #node: Dependencies;
-  /** By the fingerprint of the query and its input, in the order of their last strikes. */
+  /** By `keyOf`, in the order of their last strikes. */
   readonly #suspects: Map<string, Suspect> = new Map();
   /** By handler: its suspects since it last ran fast. */
   readonly #streaks: Map<string, Set<string>> = new Map();
   #lastLongRun: (Pick<SlowQuery, "query" | "handler" | "ms"> & { readonly at: number }) | undefined;
   /** The time of the last tick. */
   #now = 0;
+  #subjectReads = 0;
+  readonly #onSubjectRead = (): void => void this.#subjectReads++;
 
   constructor(node: Dependencies) {
     this.#node = node;
@@ -56,19 +60,28 @@ export class SlowQueries {
   /** Runs a query or refuses it. The refusal is an ordinary answer, so it reaches clients of every kind and release. */
   readonly run: ReplicatedState["query"] = (body, time, asker, onThrown, onTimeRead) => {
     const { state, options, scheduler } = this.#node;
-    const suspect = this.#suspects.size === 0 ? undefined : this.#suspects.get(fingerprintOf(body));
+    const { scope, subject, onCallerRead } = asker ?? {};
+    const own = this.#suspectOf(body, { subject });
+    const shared = this.#suspectOf(body);
     const streak = this.#streaks.size === 0 ? NONE : this.#streakOf(handlerOf(body));
-    const refusal = refusalOf(suspect, streak, this.#now);
+    const ownRefusal = refusalOf(own, NONE, this.#now);
+    // Or the subscribers with other subjects would share this refusal.
+    if (ownRefusal !== undefined) onCallerRead?.("subject");
+    const refusal = ownRefusal ?? refusalOf(shared, streak, this.#now);
     if (refusal !== undefined) return refusal;
     const before = scheduler.handlerTime.spentMs;
-    const answer = state.query(body, time, asker, onThrown, onTimeRead);
+    const subjectReads = this.#subjectReads;
+    const watched = { scope, subject, onCallerRead, onSubjectRead: this.#onSubjectRead };
+    const answer = state.query(body, time, watched, onThrown, onTimeRead);
     const ms = Math.round(scheduler.handlerTime.spentMs - before);
+    const caller = this.#subjectReads === subjectReads ? undefined : watched;
+    const suspect = caller === undefined ? shared : own;
     const isSuspected = suspect !== undefined || streak.length > 0;
     // The peers may have heard nothing for one heartbeat when the query began.
     if (ms >= options.suspectMs - options.heartbeatMs) {
-      this.#lastLongRun = { query: fingerprintOf(body), handler: handlerOf(body), ms, at: this.#now };
+      this.#lastLongRun = { query: keyOf(body, caller), handler: handlerOf(body), ms, at: this.#now };
       if (isSuspected) this.#strike();
-    } else if (isSuspected) this.#acquit(body, streak.concat(suspect ?? []), ms);
+    } else if (isSuspected) this.#acquit(keyOf(body, caller), handlerOf(body), streak.concat(suspect ?? []), ms);
     return answer;
   };
 
@@ -118,6 +131,10 @@ export class SlowQueries {
     this.#send(report);
   }
 
+  #suspectOf(body: Uint8Array, caller?: Pick<Asker, "subject">): Suspect | undefined {
+    return this.#suspects.size === 0 ? undefined : this.#suspects.get(keyOf(body, caller));
+  }
+
   #streakOf(handler: string): readonly Suspect[] {
     return [...(this.#streaks.get(handler) ?? [])].flatMap((query) => this.#suspects.get(query) ?? []);
   }
@@ -146,14 +163,8 @@ export class SlowQueries {
     return this.#now - at <= timeout(this.#node.options, "blameQuery");
   }
 
-  #acquit(body: Uint8Array, suspects: readonly Suspect[], ms: number): void {
-    const report: SlowQuery = {
-      type: "slowQuery",
-      query: fingerprintOf(body),
-      handler: handlerOf(body),
-      strikes: 0,
-      ms,
-    };
+  #acquit(query: string, handler: string, suspects: readonly Suspect[], ms: number): void {
+    const report: SlowQuery = { type: "slowQuery", query, handler, strikes: 0, ms };
     const reporters = suspects.flatMap(({ reports }) => [...reports.keys()]);
     this.#record(this.#node.config.self.id, report);
     this.#send(report, reporters);
@@ -167,6 +178,12 @@ export class SlowQueries {
     for (const id of new Set([...members, ...reporters]))
       if (id !== config.self.id) output.send(id, report, config.viewWrite);
   }
+}
+
+/** Names a query with its input. For a run that has read its caller's subject, that is a part of the input. */
+function keyOf(body: Uint8Array, caller: Pick<Asker, "subject"> | undefined): string {
+  const key = fingerprintOf(body);
+  return caller === undefined ? key : fingerprintOf(encodeValue([key, caller.subject]));
 }
 
 /** Looks inside the call with which the HTTP API wraps a query. Bytes that are not a call have no handler. */

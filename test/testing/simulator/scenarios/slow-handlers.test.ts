@@ -61,6 +61,47 @@ generated(
   },
 );
 
+for (const othersAsk of ["meanwhile", "afterwards"])
+  generated(
+    `a query that is slow for one subject is refused only to it, if others ask ${othersAsk}`,
+    [3],
+    async (rig) => {
+      const { stage, seen, core, ms } = rig;
+      const ask = (subject: string) =>
+        stage.within("the outcome", outcomeOf(core.ask("shop", "mine", { ms }, { subject })), 20_000);
+      for (let call = 0; call < 4; call++) {
+        await ask("large");
+        await stage.passes(ms + 1000);
+        if (othersAsk === "meanwhile") assert.is(await ask("small"), "0");
+      }
+      assert.match(await ask("large"), /too slow/);
+      assert.ok(seen.runs.length <= 3, "it is not run again");
+      assert.is(await ask("small"), "0");
+      const first = (subject: string) =>
+        outcomeOf(
+          liveQuery(core, "shop", "mine", { ms }, { subject })
+            .next()
+            .then(({ value }) => value),
+        );
+      const [large, small] = await stage.within("the results", Promise.all([first("large"), first("small")]));
+      assert.match(large, /too slow/);
+      assert.is(small, "0");
+    },
+  );
+
+generated("a slow query that ignores its subject is refused to every subject", [3], async (rig) => {
+  const { stage, seen, core, ms } = rig;
+  let outcome = "";
+  for (let user = 0; user < 5; user++)
+    outcome = await stage.within(
+      "the outcome",
+      outcomeOf(core.ask("shop", "report", { ms }, { subject: `u${user}` })),
+      10_000,
+    );
+  assert.match(outcome, /too slow.*this input/);
+  assert.ok(seen.runs.length <= 3, "it is not run again");
+});
+
 generated("three slow pages in a row refuse other inputs only briefly", [3, 5], async ({ stage, core, ms }) => {
   const ask = (input) => stage.within("the outcome", outcomeOf(core.ask("shop", "report", input)), 20_000);
   for (let tag = 0; tag < 3; tag++) {

@@ -28,7 +28,10 @@ function shopWith(block: (ms: number) => void) {
       planBroken: command(work, (state, { ms }) => void Object.assign(state, { tickMs: ms, isBroken: true })),
       plan: command(work, (state, { ms }) => void (state.tickMs = ms)),
     },
-    queries: { report: query(work, (state, { ms }) => after(ms, state.count)) },
+    queries: {
+      report: query(work, (state, { ms }) => after(ms, state.count)),
+      mine: query(work, (state, { ms }, ctx) => after(ctx.subject === "large" ? ms : 0, state.count)),
+    },
     deadline: (state) => (state.tickMs > 0 ? 0 : undefined),
     tick: (state) => {
       block(state.tickMs);
