@@ -159,6 +159,7 @@ export class MachineInstance {
     if (state instanceof PlainState) state.takeEffect();
     this.faults.hooks.clear();
     this.#parts.checkFields?.(this.view(), "restore");
+    if (this.tables !== undefined) this.#parts.checkIndexes?.(this.view());
     if (this.missingTable !== undefined) this.faults.report("restore", undefined, this.missingTable);
   }
 
