@@ -19,6 +19,7 @@ const REGRESSIONS = {
   "a key whose TTL ends in an outage that the date shows breaks no rule": 1799163345873280,
   "an idle cluster with one copy and distant nodes keeps its backups": 1799170594716561,
   "a result of singleFlight that ends in an outage that the date shows breaks no rule": 1799417556344241,
+  "a first step waits for a lower limit that is in flight, and fails no job": 1799510995432531,
 };
 
 const SAVES_EARLY = 1798870000000001;

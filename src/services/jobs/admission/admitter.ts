@@ -49,7 +49,7 @@ export class JobAdmitter implements Admitter<JobDemand> {
 
   decide({ kind, hasTurn, bodyBytes }: JobDemand, fits: boolean, usage: Usage, now: number): Decision {
     if (fits && hasTurn !== undefined) this.#stepSeqno = this.#log.end() + 1;
-    if (fits) return "admit";
+    if (fits && !(kind === "firstRecord" && this.#ticks.isLoweringLimit)) return "admit";
     if (hasTurn && this.#stepSeqno > this.#log.applied()) return "wait";
     if (this.#wait.letsPass(kind, bodyBytes, now)) return "admit";
     return isRefusedAtOnce(kind, this.#withJobs(usage)) ? "refuse" : "measure";

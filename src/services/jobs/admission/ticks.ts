@@ -16,10 +16,17 @@ export class QuotaTicks {
   #dropSeqno = 0;
   #shortageSeqno = 0;
   #runningSeqno = 0;
+  /** The last tick that has lowered what begun jobs may store. */
+  #loweringSeqno = 0;
 
   constructor(log: LogPosition, takesShortages: () => boolean) {
     this.#log = log;
     this.#takesShortages = takesShortages;
+  }
+
+  /** Whether a command that is appended now will meet a lower limit on begun jobs than the state shows. */
+  get isLoweringLimit(): boolean {
+    return this.#loweringSeqno > this.#log.applied();
   }
 
   /** A tick that must be the next entry. */
@@ -33,6 +40,8 @@ export class QuotaTicks {
     const shortage = shortageOf(usage, work);
     if (isAlike(shortage, work.shortage) || !this.#takesShortages()) return undefined;
     this.#shortageSeqno = this.#log.end() + 1;
+    if (shortage && work.shortage && shortage.maxBegunBytes < work.shortage.maxBegunBytes)
+      this.#loweringSeqno = this.#shortageSeqno;
     return { shortage: shortage ?? null };
   }
 
