@@ -17,8 +17,13 @@ export const END_QUEUE = "ended agents";
 export function agentRules(hasAgents: boolean): Rule[] {
   const watching =
     (watcher: (ask: AskState, violated: Violated) => Watcher): Rule["watch"] =>
-    (facts, violated) =>
-      hasAgents ? watcher((...question) => facts.replay?.ask(...question), violated) : {};
+    (facts, violated) => {
+      if (!hasAgents) return {};
+      const own = watcher((...question) => facts.replay?.ask(...question), violated);
+      // Until the cluster has agreed on the date, the jobs machine executes nothing and answers no query.
+      const hasDate = (): boolean => facts.replay?.state.calendarOffset !== undefined;
+      return { ...own, applied: (...step) => void (hasDate() && own.applied?.(...step)) };
+    };
   return [
     { number: 41, statement: "A stream's reader ends with exactly the recorded values.", watch: () => ({}) },
     { number: 42, statement: "A large value arrives whole.", watch: () => ({}) },
