@@ -44,7 +44,7 @@ function nodeText(cluster: Cluster, node: Node): string {
   const { id, condition, view } = node;
   if (view === undefined) return "Knows no view yet.";
   if (condition === "dead") return `Its disk keeps the log and view ${view.vid}.`;
-  if (condition === "paused") return `Stands still in view ${view.vid}, and its messages wait.`;
+  if (condition === "paused") return `Paused in view ${view.vid}, and its messages wait.`;
   const { vid } = cluster.views.newest!;
   const others = cluster.groupOf(id).filter((other) => other !== id);
   const outdated =

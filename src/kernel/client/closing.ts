@@ -20,7 +20,7 @@ export interface ClosingSetup {
   /** The session that was open. */
   readonly session: Viewstamp | undefined;
   readonly closeMs: number;
-  /** How much of `closeMs` the caller has already waited in vain. */
+  /** How much of `closeMs` the caller has already waited without a reply. */
   readonly waitedMs: number;
   readonly nextXid: () => number;
   /** The node has refused the `end` message for now. */

@@ -78,7 +78,7 @@ const isCurrent = (w, id, vid) => isNewest(w, vid) && w.statuses[id].vid === +vi
 const NODE = {
   "Knows no view yet": (w, id) => w.disks[id].view === undefined,
   "Its disk keeps the log and view (\\d+)": (w, id, vid) => w.dead.has(id) && w.disks[id].view.vid === +vid,
-  "Stands still in view (\\d+), and its messages wait": (w, id, vid) => w.paused.has(id) && w.statuses[id].vid === +vid,
+  "Paused in view (\\d+), and its messages wait": (w, id, vid) => w.paused.has(id) && w.statuses[id].vid === +vid,
   "Has not heard of view (\\d+), and is still in view (\\d+)( as its primary)?": (w, id, newest, vid, leads) =>
     isNewest(w, newest) &&
     +vid < newest &&
