@@ -27,7 +27,7 @@ withSignals("no handle closes before the function has ended, and the exit waits 
   const service = await started("two handles");
   service.child.signal("SIGTERM");
   await service.assertClosedWithJobDone();
-  assert.equal(service.events(), ["working", "stopping", "used the other handle"]);
+  assert.equal(service.events(), ["working", "stopping", "used the other handle"], service.child.complaints);
 });
 
 withSignals("a node that fails calls the function, and ends the process with 1", async () => {

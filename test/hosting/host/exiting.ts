@@ -2,6 +2,7 @@
 import process from "node:process";
 import { isMainThread, parentPort, workerData } from "node:worker_threads";
 import { DRAINING_LOCK } from "../../../src/services/app/shutdown.ts";
+import { paceClock } from "../../harness/paced-clock.ts";
 import { until } from "../../harness/until.ts";
 import { openPatiently as open } from "./open.ts";
 
@@ -30,6 +31,8 @@ async function serve() {
   await app.jobs.add("q", 0, { id: "j", attempts: 1 });
   const isClosing = async () => (await app.locks.query({ names: [DRAINING_LOCK], showsKept: true })).held.length > 0;
   app.jobs.work("q", async () => {
+    // No option lengthens the grace period of a signal, and a slow disk would use it up.
+    paceClock(mode === "hangs" ? 1 : 1 / 20);
     tell("working");
     await until("the handle closes", isClosing);
   });
