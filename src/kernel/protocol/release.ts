@@ -2,7 +2,7 @@
  * This release's version, for `viewstamp --version` and a node's status. A test compares it with package.json.
  * @module
  */
-export const VERSION = "0.15.0";
+export const VERSION = "0.16.0";
 
 /** Older data switches to these versions at once. Newer ones wait, so that this release can still open the data. */
 export const ROLLBACK_FLOOR = { name: "0.15.0", featureLevel: 7 } as const;
