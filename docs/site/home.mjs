@@ -20,7 +20,7 @@ const features = [
   ],
   [
     "Jobs and workflows",
-    "guides/job-steps",
+    "guides/workflows",
     "Steps that survive a crash, sleep for days and wait for an approval. Retries, rate limits and cron.",
   ],
   ["Locks", "guides/locks", "The Web Locks API across processes, with fencing tokens, elections and semaphores."],

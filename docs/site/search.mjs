@@ -6,13 +6,13 @@ import { pathToFileURL } from "node:url";
 
 const FIRST_HITS = 3;
 const PAGES = {
-  workflow: "job-steps",
-  "durable execution": "job-steps",
-  saga: "job-sagas",
+  workflow: "workflows",
+  "durable execution": "workflows",
+  saga: "workflows",
   "dead letter": "jobs",
-  "graceful shutdown": "shutdown",
-  "grace period": "shutdown",
-  drain: "shutdown",
+  "graceful shutdown": "application",
+  "grace period": "application",
+  drain: "application",
   failover: "concepts",
   handover: "concepts",
   idempotency: "jobs",

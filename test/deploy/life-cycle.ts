@@ -119,7 +119,7 @@ async function runSteps(deployment: Deployment): Promise<void> {
     for (const { reason } of await Promise.allSettled(["w", "x", "y", "z"].map(lane)))
       assert.is(reason?.code, "QuotaExceeded", reason?.message);
   }
-  // docs/operations/sizing.md promises 2,000 such values at this limit.
+  // docs/operations/monitoring.md promises 2,000 such values at this limit.
   assert.ok(written.length >= 2000 && written.length < 2100, `${written.length} values fit`);
   assert.equal(await ofAll(deployment.restartsOf), [0, 0, 0], "no node was killed");
   passed(`writes were refused after ${written.length} values of 60 KiB`);

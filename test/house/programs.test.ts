@@ -1,6 +1,6 @@
 // Needs its own process: the programs add listeners and print warnings that a process gives only once.
 // The manual's programs print what their pages show. They run here in one process, on real nodes; programs.release.ts
-// runs each as a process on the tarball. VIEWSTAMP_PAGE=job-steps selects pages by their path.
+// runs each as a process on the tarball. VIEWSTAMP_PAGE=workflows selects pages by their path.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";

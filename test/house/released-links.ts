@@ -10,10 +10,10 @@ const ERROR_CODES = `
 
 /** Each link of a message or an alert rule, with the words by which its page answers that message. */
 export const RELEASED_LINKS: Record<string, readonly string[]> = {
-  "docs/guides/frameworks.md": ["reload", "external", "machinesUrl"],
+  "docs/guides/application.md": ["reload", "external", "machinesUrl"],
   "docs/guides/job-versions.md#continue-in-a-new-job": [],
-  "docs/operations/disaster-recovery.md": ["before-edit", "--force --machine"],
-  "docs/operations/growing.md": ["WrongCluster", "members remove", "recover"],
+  "docs/operations/recovery.md": ["before-edit", "--force --machine"],
+  "docs/operations/deploying.md": ["WrongCluster", "members remove", "recover"],
   "docs/operations/security.md": ["viewstamp secret", "--allow-anonymous"],
   "docs/operations/troubleshooting.md#two-holders-have-the-same-lock": ["different clusters"],
   ...Object.fromEntries(

@@ -107,7 +107,7 @@ test("a machine that gives the snapshot of kv a map of its own is measured", () 
 });
 
 test("the manual has the tables that test/bench/capacity.ts prints", () => {
-  for (const table of sizingTables()) assert.ok(read("docs/operations/sizing.md").includes(table), table);
+  for (const table of sizingTables()) assert.ok(read("docs/operations/monitoring.md").includes(table), table);
 });
 
 test.run();

@@ -1,5 +1,5 @@
 /*
- * The ownership of a directory (docs/internals/shared-directory.md). Each process starts once, and may pause or be
+ * The ownership of a directory (docs/internals/storage.md). Each process starts once, and may pause or be
  * killed between any two steps. Any lock file may be deleted at any time. KERNELS has a digit for each process:
  * processes with the same digit share a kernel's lock, and 0 has none.
  *

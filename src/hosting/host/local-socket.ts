@@ -1,5 +1,5 @@
 /**
- * Connects processes to the node of a directory, without a port (docs/internals/shared-directory.md).
+ * Connects processes to the node of a directory, without a port (docs/internals/storage.md).
  *
  * The socket is outside the directory, because tools that copy or watch files fail on one. Its name derives from the
  * lock. A process that cannot see it, as in another container, asks for a second socket inside the directory.

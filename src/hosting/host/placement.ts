@@ -51,7 +51,7 @@ function alone({ data, id: givenId, listen }: Given, stored: Stored): Placement 
     throw invalidOption(
       "cluster",
       `${data} belongs to a cluster (${nodes}), and alone it could lack acknowledged writes: ` +
-        "pass cluster or set VIEWSTAMP_CLUSTER. To go back to one node, follow docs/operations/growing.md: " +
+        "pass cluster or set VIEWSTAMP_CLUSTER. To go back to one node, follow docs/operations/deploying.md: " +
         `"viewstamp members remove" until two are left, and then "viewstamp recover ${shellWord(data)}"`,
     );
   }

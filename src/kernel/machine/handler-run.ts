@@ -1,5 +1,5 @@
 /**
- * One run of a user's handler or hook, under the rules that keep replicas equal (docs/internals/divergence.md#guards).
+ * One run of a user's handler or hook, under the rules that keep replicas equal (docs/internals/machines.md#guards).
  * @module
  */
 

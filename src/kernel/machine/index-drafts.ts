@@ -1,5 +1,5 @@
 /**
- * The indexes of a coming version, which a node builds before the switch (docs/internals/indexes.md). Drafts are not
+ * The indexes of a coming version, which a node builds before the switch (docs/internals/machines.md). Drafts are not
  * replicated. They only save the switch time, so replicas may differ in them.
  * @module
  */

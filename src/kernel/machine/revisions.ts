@@ -1,6 +1,6 @@
 /**
  * How a call of a built-in machine changes if users' machines have taken the version numbers above its own: by feature
- * level (docs/internals/machine-upgrades.md#revisions-of-a-built-in-call).
+ * level (docs/internals/machines.md#revisions-of-a-built-in-call).
  * @module
  */
 import type { Parts, Revision } from "./parts.ts";

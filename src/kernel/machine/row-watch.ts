@@ -1,6 +1,6 @@
 /**
  * Finds a copy of a row that one run of a handler changed and did not store, however many rows the handler has read
- * (docs/internals/divergence.md#tables).
+ * (docs/internals/machines.md#tables).
  * @module
  */
 import { addParts, hasOwnChange, idOf, isStored, refuseLoss } from "./lost-changes.ts";

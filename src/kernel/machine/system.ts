@@ -1,6 +1,6 @@
 /**
  * The machine that every replica has beside the user's. Its version is the cluster's feature level: like any machine,
- * it runs a version only after every member has durably promised to. See docs/internals/machine-upgrades.md.
+ * it runs a version only after every member has durably promised to. See docs/internals/machines.md.
  * @module
  */
 

@@ -1,5 +1,5 @@
 /**
- * One index of a table (docs/internals/indexes.md). Its entries are the keys of a hidden table, and depend on nothing
+ * One index of a table (docs/internals/machines.md). Its entries are the keys of a hidden table, and depend on nothing
  * but the function and the rows.
  * @module
  */

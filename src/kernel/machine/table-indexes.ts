@@ -1,5 +1,5 @@
 /**
- * The indexes of one table (docs/internals/indexes.md). Every write of a `Table` passes through here.
+ * The indexes of one table (docs/internals/machines.md). Every write of a `Table` passes through here.
  * @module
  */
 import {

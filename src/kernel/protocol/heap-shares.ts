@@ -1,5 +1,5 @@
 /**
- * How a node divides its memory (docs/internals/memory.md). Every default that depends on the heap limit comes from
+ * How a node divides its memory (docs/internals/resources.md). Every default that depends on the heap limit comes from
  * here.
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * The contract by which a service says what a command costs, when it is admitted, and what to do about a full quota
- * (docs/internals/memory.md). Only the primary asks, so execution never depends on the answers.
+ * (docs/internals/resources.md). Only the primary asks, so execution never depends on the answers.
  * @module
  */
 import type { CallAccess } from "./access.ts";

@@ -1,5 +1,5 @@
 /**
- * What replicas know of the results that clients were given (docs/internals/divergence.md).
+ * What replicas know of the results that clients were given (docs/internals/machines.md).
  * @module
  */
 import type { Incarnation } from "./view.ts";

@@ -1,5 +1,5 @@
 /**
- * What a node stores to check the rows that a replay writes (docs/internals/divergence.md#edits-and-replays), and for
+ * What a node stores to check the rows that a replay writes (docs/internals/machines.md#edits-and-replays), and for
  * watchers. Only the file storage does that, so it is no part of the public `Storage`.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * How much of the quota a state takes, and how much is free (docs/internals/memory.md). Free quota is in bytes of heap.
+ * How much of the quota a state takes, and how much is free (docs/internals/resources.md). Free quota is in bytes of heap.
  * @module
  */
 import type { Reserve } from "../protocol/access.ts";

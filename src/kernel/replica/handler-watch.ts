@@ -1,5 +1,5 @@
 /**
- * Times the machines' code, and reports what blocks the node for long (docs/internals/event-loop.md#slow-handlers).
+ * Times the machines' code, and reports what blocks the node for long (docs/internals/resources.md#slow-handlers).
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -36,6 +36,6 @@ function advice(error: Error | undefined, copy: KeptCopy | undefined): string {
   return (
     `The old snapshot and log are kept in ${path}. To return to them, and lose later writes: stop every node, move that ` +
     'directory elsewhere, run "viewstamp recover DIR --force --machine FILE" on it with the old code, and use it as the ' +
-    "data directory (docs/operations/disaster-recovery.md). Otherwise delete it"
+    "data directory (docs/operations/recovery.md). Otherwise delete it"
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Shares the time for handlers between the kinds of work (docs/internals/event-loop.md#slow-handlers). Once it runs
+ * Shares the time for handlers between the kinds of work (docs/internals/resources.md#slow-handlers). Once it runs
  * short, they take turns. In a fixed order, the first kind could use up every event-loop iteration.
  * @module
  */

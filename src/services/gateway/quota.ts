@@ -1,6 +1,6 @@
 /**
  * Puts the services' parts of the quota together. As the state fills, new jobs are refused first, then other writes,
- * then work that is under way, and locks last (docs/internals/memory.md).
+ * then work that is under way, and locks last (docs/internals/resources.md).
  * @module
  */
 

@@ -57,7 +57,7 @@ test("after the manual's way back to one node, the kept volumes cannot revive th
   const { data, start, apps } = await threeNodes();
   const invoice = async (app, options) => (await app.kv.increment({ key: "invoice" }, options)).value;
   await invoice(apps[0]);
-  const page = readFileSync(new URL("../../../docs/operations/growing.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../docs/operations/deploying.md", import.meta.url), "utf8");
   for (const step of page
     .split("## Back to one")[1]
     .split("\n## ")[0]

@@ -154,7 +154,7 @@ for (const [title, edit, sent] of [
   ],
 ])
   withSignals(title, async () => {
-    const page = join(root, "docs/guides/shutdown.md");
+    const page = join(root, "docs/guides/application.md");
     const sample = samplesIn(page, readFileSync(page, "utf8")).find(({ name }) => name === "outbox.ts");
     const data = join(newDirectory(), "data");
     mkdirSync(data, { recursive: true });

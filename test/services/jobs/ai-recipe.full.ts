@@ -15,7 +15,7 @@ import { start } from "./cluster.ts";
 import { seedsOf } from "./runs.ts";
 import { gate, type Loose } from "./support.ts";
 
-const page = readFile("docs/guides/agents.md");
+const page = readFile("docs/guides/workflows.md");
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-ai-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
 writeFileSync(join(folder, "package.json"), '{ "type": "module" }');

@@ -463,7 +463,7 @@ export class PrimaryFinder implements LinkOwner {
     if (foreign.length === 0) return undefined;
     const text =
       `this process's data directory belongs to cluster ${clusterId}, but the other nodes (${foreign.join(", ")}) ` +
-      `belong to another. If those addresses are right, ${FIND_THE_DATA}. See docs/operations/growing.md`;
+      `belong to another. If those addresses are right, ${FIND_THE_DATA}. See docs/operations/deploying.md`;
     return new ViewstampError("WrongCluster", text, { data: { url: foreign[0] } });
   }
 

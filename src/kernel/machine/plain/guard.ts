@@ -1,5 +1,5 @@
 /**
- * A plain state is a graph of *guards*, one for each of its objects (docs/internals/divergence.md#guards). A guard is
+ * A plain state is a graph of *guards*, one for each of its objects (docs/internals/machines.md#guards). A guard is
  * made when its object is stored, and holds only its latest proxy, so reading allocates nothing that is not counted.
  * @module
  */

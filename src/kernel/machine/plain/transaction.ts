@@ -1,5 +1,5 @@
 /**
- * One run of a handler on a state without tables (docs/internals/divergence.md#guards). The state changes only if
+ * One run of a handler on a state without tables (docs/internals/machines.md#guards). The state changes only if
  * `commit` succeeds, and never holds an object that the handler has made.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The hand-over by a primary whose state has diverged (docs/internals/divergence.md).
+ * The hand-over by a primary whose state has diverged (docs/internals/machines.md).
  * @module
  */
 import type { NodeId } from "../../protocol/view.ts";

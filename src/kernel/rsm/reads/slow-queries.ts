@@ -1,5 +1,5 @@
 /**
- * Stops a query from unseating one node after another (docs/internals/event-loop.md#slow-handlers). A node gives a
+ * Stops a query from unseating one node after another (docs/internals/resources.md#slow-handlers). A node gives a
  * query a strike if it timed a long run and then lost its role, and tells its peers. Another long run on any node is
  * the second strike, and the query is then refused. One would not do, because a process can be paused in the middle of
  * any query.

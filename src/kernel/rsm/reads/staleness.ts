@@ -1,5 +1,5 @@
 /**
- * Decides which subscribed queries must run again, and when (docs/internals/live-queries.md). A query whose names have
+ * Decides which subscribed queries must run again, and when (docs/internals/machines.md). A query whose names have
  * changed runs at once, and one whose reads were written runs in the next round. Queries that only may have changed run
  * in the next pass. The pauses between rounds and between passes grow with their cost.
  * @module

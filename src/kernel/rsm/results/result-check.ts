@@ -1,5 +1,5 @@
 /**
- * Compares this replica's results with those that the cluster has served (docs/internals/divergence.md).
+ * Compares this replica's results with those that the cluster has served (docs/internals/machines.md).
  * @module
  */
 import type { Results } from "../../protocol/messages.ts";

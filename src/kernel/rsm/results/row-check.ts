@@ -1,5 +1,5 @@
 /**
- * Reports a replay that wrote something else than the last run (docs/internals/divergence.md#edits-and-replays). It
+ * Reports a replay that wrote something else than the last run (docs/internals/machines.md#edits-and-replays). It
  * records the digests of the tables, so that the report can name them.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * Names the log entry at which a replica has diverged (docs/internals/divergence.md#naming-the-command).
+ * Names the log entry at which a replica has diverged (docs/internals/machines.md#naming-the-command).
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
  * Calls for a snapshot of a small state once the commands of users' machines pause. A process that is interrupted and
- * edited then has none of them to replay (docs/internals/divergence.md#edits-and-replays).
+ * edited then has none of them to replay (docs/internals/machines.md#edits-and-replays).
  * @module
  */
 import type { Measured } from "../../protocol/machine-memory.ts";

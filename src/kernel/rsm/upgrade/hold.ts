@@ -1,6 +1,6 @@
 /**
  * Puts off this node's part in a switch, so that the previous build can still open its data. A member neither offers
- * nor promises a version that it holds (docs/internals/machine-upgrades.md).
+ * nor promises a version that it holds (docs/internals/machines.md).
  * @module
  */
 import type { HeldVersions } from "../../protocol/access.ts";

@@ -1,7 +1,7 @@
 /**
  * How the primary switches the cluster to newer machine versions and adds machines. Once every member can run them, it
  * asks each for a durable promise; with all promises it appends the `upgrade` entry
- * (docs/internals/machine-upgrades.md).
+ * (docs/internals/machines.md).
  * @module
  */
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";

@@ -1,6 +1,6 @@
 /**
  * Makes short file system calls on the event loop while the disk is fast, because a round trip through the thread pool
- * wakes two threads (docs/internals/event-loop.md).
+ * wakes two threads (docs/internals/resources.md).
  * @module
  */
 

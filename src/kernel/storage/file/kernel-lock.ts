@@ -1,6 +1,6 @@
 /**
  * A lock on a directory that the kernel keeps while its holder is paused, and ends with it. It is taken on an
- * empty file, because users' scripts may lock the directory itself (docs/internals/shared-directory.md).
+ * empty file, because users' scripts may lock the directory itself (docs/internals/storage.md).
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
  * Decides which process owns a data directory. The kernel's lock comes first (`kernel-lock.ts`). Then the lock files
  * are judged: those of a dead process are taken over at once, and those of an owner that is not visible when they stop
- * being renewed (`lease.ts`). The argument is in docs/internals/shared-directory.md.
+ * being renewed (`lease.ts`). The argument is in docs/internals/storage.md.
  *
  * Lock files have increasing numbers. To take over, a process creates a higher one and then checks that no other
  * process has done so. So two processes that find the same dead owner cannot both win.

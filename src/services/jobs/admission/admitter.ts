@@ -1,5 +1,5 @@
 /**
- * Admits the commands of one view by the thresholds that jobs need (docs/internals/memory.md).
+ * Admits the commands of one view by the thresholds that jobs need (docs/internals/resources.md).
  * @module
  */
 import type { Admitter, Candidate, Decision, Demand, LogPosition, Usage } from "../../../kernel/protocol/quota.ts";

@@ -1,5 +1,5 @@
 /**
- * Which threshold applies to a command (docs/internals/memory.md).
+ * Which threshold applies to a command (docs/internals/resources.md).
  * @module
  */
 import { NOTHING_COUNTED } from "../../../kernel/protocol/machine-memory.ts";

@@ -1,5 +1,5 @@
 /**
- * The four thresholds of the quota (docs/internals/memory.md). As the state fills, new jobs are refused first, then
+ * The four thresholds of the quota (docs/internals/resources.md). As the state fills, new jobs are refused first, then
  * other writes, then work that is under way, and locks last. Each `freeFor` is in bytes of heap.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The ticks by which the primary tells every replica what to do about memory (docs/internals/memory.md). Heaps differ,
+ * The ticks by which the primary tells every replica what to do about memory (docs/internals/resources.md). Heaps differ,
  * so no replica may consult its own in execution.
  * @module
  */

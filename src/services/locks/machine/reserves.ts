@@ -1,5 +1,5 @@
 /**
- * The reserves by which locks go on in a full cluster (docs/internals/memory.md). They overlap, so they cost only the
+ * The reserves by which locks go on in a full cluster (docs/internals/resources.md). They overlap, so they cost only the
  * largest.
  * @module
  */

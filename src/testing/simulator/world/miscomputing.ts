@@ -3,7 +3,7 @@
  *
  * Only entries whose served result the node already knows are affected: in a replay up to its record, and live where
  * the primary's hash has arrived first. An earlier difference may rightly go unnoticed for a heartbeat
- * (docs/internals/divergence.md), and after that no single history would be left to check against.
+ * (docs/internals/machines.md), and after that no single history would be left to check against.
  * @module
  */
 import type { ReplicatedMachine } from "../../../kernel/protocol/machine.ts";

@@ -122,7 +122,7 @@ export class LockModel {
 
   /**
    * Other ticks free quota or correct a clock, and leave what is due to the next
-   * (docs/internals/event-loop.md#slow-handlers).
+   * (docs/internals/resources.md#slow-handlers).
    */
   #isForDeadlines({ body }: Entry): boolean {
     if (body.length === 0) return true;

@@ -1,5 +1,5 @@
 /**
- * What the jobs machine and the primary tell each other about memory (docs/internals/memory.md).
+ * What the jobs machine and the primary tell each other about memory (docs/internals/resources.md).
  * @module
  */
 import type { Account } from "../../../../kernel/machine/account.ts";
@@ -119,7 +119,7 @@ export type QuotaTick =
   { readonly keepBytes: number } | { readonly shortage: Shortage | null } | { readonly maxRunningBytes: number };
 
 /**
- * What the primary logs while free quota is short (docs/internals/memory.md). The figures are bytes as jobs count them.
+ * What the primary logs while free quota is short (docs/internals/resources.md). The figures are bytes as jobs count them.
  */
 export interface Shortage {
   /** What is left below the quota. */

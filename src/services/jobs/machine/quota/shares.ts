@@ -1,5 +1,5 @@
 /**
- * The parts of the quota that jobs have (docs/internals/memory.md).
+ * The parts of the quota that jobs have (docs/internals/resources.md).
  * @module
  */
 import type { Reserve } from "../../../../kernel/protocol/access.ts";

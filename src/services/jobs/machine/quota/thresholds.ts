@@ -1,5 +1,5 @@
 /**
- * How jobs run while free quota is short (docs/internals/memory.md). These functions read the shortage that the primary
+ * How jobs run while free quota is short (docs/internals/resources.md). These functions read the shortage that the primary
  * has logged, and never this replica's memory.
  * @module
  */
