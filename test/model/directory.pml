@@ -3,6 +3,10 @@
  * killed between any two steps. Any lock file may be deleted at any time. KERNELS has a digit for each process:
  * processes with the same digit share a kernel's lock, and 0 has none.
  *
+ * Only the newest owner may answer, a late write must not reach a successor's segment, and no process may replace a
+ * living owner on its own kernel. The model reads the directory in one step, and leaves out process ids, snapshots and
+ * earlier releases.
+ *
  * Time is one fact: a watch outlasts every lease, and every renewal, that began before the watch did.
  */
 #define BIT(p) (1 << (p))

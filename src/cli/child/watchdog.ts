@@ -1,6 +1,9 @@
 /**
  * Stops a command whose `viewstamp` was killed. SIGKILL cannot be caught, so a shell waits for this process's end of a
  * pipe to close. A shell needs little memory, and still works when a lack of memory caused the kill.
+ *
+ * The watchdog must stop the command before the session can expire. It allows only half of the TTL and the lock delay
+ * for that, because a third of the TTL may have passed since the last keep-alive.
  * @module
  */
 import { spawn } from "node:child_process";

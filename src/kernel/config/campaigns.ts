@@ -1,6 +1,8 @@
 /**
  * This node as a Paxos proposer. It decides whether a new view is needed, and runs one campaign at a time to get that
  * view decided.
+ *
+ * An unanswered ballot is repeated, and no new one is started on a timer. That needs fewer writes, and is as safe.
  * @module
  */
 

@@ -2,6 +2,9 @@
  * How a cluster gets its first view (docs/internals/view-change.md#bootstrap). Each fresh node reports to
  * the node with the smallest id, the bootstrapper. When all have reported, the bootstrapper creates view 1 and the
  * cluster id.
+ *
+ * The bootstrapper may lose its disk and create another view 1. So a fresh node accepts a view 1 only if the view lists
+ * that node's own incarnation, and the sender is a member or the incarnation of the bootstrapper to which it reported.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";

@@ -1,6 +1,7 @@
 /**
- * Tells the primary which machines must have their tick before an entry (docs/internals/replication.md). These are the
- * users' machines with a `tick`. The built-in machines compare their deadlines with the time in each command.
+ * Tells the primary which machines must have their tick before an entry, so that no handler sees a time past a deadline
+ * whose tick has not run. These are the users' machines with a `tick`. The built-in machines compare their deadlines
+ * with the time in each command.
  * @module
  */
 import { calleeOf } from "../protocol/calls.ts";

@@ -1,6 +1,8 @@
 /**
  * One acceptor of single-decree Paxos (Lamport, "Paxos Made Simple", 2001), for one instance at a time. The caller
  * makes each change durable before the answer leaves.
+ *
+ * Invariant: it accepts nothing under a ballot below its promise.
  * @module
  */
 import { type AcceptedValue, type Ballot, compareBallots } from "../protocol/ballot.ts";

@@ -1,5 +1,7 @@
 /**
  * One attempt to have a value chosen for one instance: a single ballot, from prepare to decision or abandonment.
+ *
+ * Invariant: one ballot has one value, and an adopted value is proposed unchanged.
  * @module
  */
 import { type AcceptedValue, type Ballot, compareBallots } from "../protocol/ballot.ts";

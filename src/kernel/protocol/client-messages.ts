@@ -54,7 +54,7 @@ export interface Query {
 
 /**
  * A linearizable query that the primary holds back while its result is the one that the client has. It is
- * answered once, by `published` (docs/internals/messages.md#subscriptions).
+ * answered once, by `published` (docs/internals/replication.md#subscriptions).
  */
 export interface Subscribe {
   readonly type: "subscribe";

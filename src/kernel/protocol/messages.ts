@@ -191,6 +191,7 @@ export interface Invoked {
  * - `impaired`: for `suspectMs` the primary has had no majority of acceptors, or its disk has finished no write. Such a
  * heartbeat does not count as a sign of health.
  * - `hash` is the running hash at `applied`. Both are 0 until the view is `active`.
+ * - `active` is stated, because a backup that inferred it from `commit` would take an idle view for active too early.
  * - `time` is the replicated time.
  */
 export interface Heartbeat {

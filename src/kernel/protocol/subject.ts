@@ -1,6 +1,13 @@
 /**
  * How a caller's subject travels to its handler (docs/internals/messages.md#the-subject). Both forms fit into the
  * messages and entries of releases that know no subject.
+ *
+ * In the log, the subject lies inside the entry's body. An older release would take a new kind of entry for corruption,
+ * and quarantine the data instead of refusing to start on it.
+ *
+ * From feature level 8, a node wraps every HTTP call of a user's machine, even for a caller without a subject. If a
+ * node's own client sends such a call unwrapped, the subject is not known, and a handler that reads it is refused. So a
+ * node that has yet to execute the switch to level 8 never passes a user off as the application.
  * @module
  */
 import { calleeOf, decodeCall, encodeCall } from "./calls.ts";

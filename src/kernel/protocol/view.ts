@@ -46,7 +46,10 @@ export interface View {
   readonly acceptors: readonly Member[];
   /** Nodes that an operator has removed. They cannot join until they are added again. */
   readonly barred: readonly NodeId[];
-  /** Nodes that an operator has added, beyond those in the `cluster` option. */
+  /**
+   * Nodes that an operator has added, beyond those in the `cluster` option. The view lists them before they join,
+   * because `members add` must survive a failover, and all nodes need their addresses.
+   */
   readonly invited: readonly Invitation[];
   /** The member that orders the requests of this view. */
   readonly primary: NodeId;

@@ -1,5 +1,9 @@
 /**
  * What one log entry does to leases and idempotency keys (docs/internals/messages.md#the-http-gateway).
+ *
+ * A lease for a lock first waits. Once it is granted, the node that serves the HTTP request gets a notice, and collects
+ * the grant by repeating `acquire`. The caller may trust the lease for `ttlMs` from sending its request, because the
+ * entry is appended later, and replicated time never runs faster than the primaries' clocks.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * Reads the events of watch streams from the cluster. Streams at the same position of one prefix share the read, the
- * batch and its encoding (docs/internals/messages.md#the-http-gateway).
+ * Reads the events of watch streams from the cluster. A stream's next event is read when its client has taken the
+ * previous one. Streams at the same position of one prefix share the read, the batch and its encoding.
  * @module
  */
 import type { ClientCore } from "../../../kernel/client/contract.ts";

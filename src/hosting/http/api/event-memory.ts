@@ -1,6 +1,6 @@
 /**
- * Bounds the memory of the events that a node's watch streams are collecting or sending
- * (docs/internals/messages.md#the-http-gateway).
+ * Bounds the memory of the events that a node's watch streams are collecting or sending. An event can consist of
+ * several pages, and is sent only when all of them have arrived.
  * @module
  */
 import { HEAP_SHARES } from "../../../kernel/protocol/heap-shares.ts";

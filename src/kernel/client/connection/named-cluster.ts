@@ -1,6 +1,9 @@
 /**
  * Decides which cluster a list of addresses names. An address can outlive its node, and then lead to another cluster,
  * which would grant the same locks again.
+ *
+ * A call must reach only the cluster that its client's list names. Usually the first node that answers has most of the
+ * addresses in its view, and no other is asked. Otherwise, as behind proxies, the client asks every address first.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -1,7 +1,7 @@
 /**
- * The client's side of subscriptions (docs/internals/messages.md#subscriptions). A pull is one `subscribe` message, or
- * a `resume` if the primary has kept the pull before. It is sent again on each new connection until it is answered, and
- * while pulls wait, a heartbeat checks that the primary is still serving.
+ * The client's side of subscriptions (docs/internals/replication.md#subscriptions). A pull is one `subscribe` message,
+ * or a `resume` if the primary has kept the pull before. It is sent again on each new connection until it is answered,
+ * and while pulls wait, a heartbeat checks that the primary is still serving.
  * @module
  */
 import type { Declined, Pong, Published, Thrown } from "../../protocol/client-messages.ts";

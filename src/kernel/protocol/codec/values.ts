@@ -4,6 +4,8 @@
  *
  * It carries null, undefined, booleans, numbers, bigints, any JavaScript string, Uint8Array, Date, arrays, plain
  * objects, Map and Set, from any realm. Keys and members keep their order.
+ *
+ * This codec is our own code, so that no update of a dependency can change stored bytes.
  * @module
  */
 

@@ -1,5 +1,7 @@
 /**
  * The role of a backup or learner in one view: it makes its log equal to the primary's (docs/internals/replication.md).
+ *
+ * Invariant: it acknowledges only entries that are durable and known to match this primary's log.
  * @module
  */
 import { decodeUpgrade } from "../../protocol/codec/upgrade-body.ts";

@@ -1,6 +1,13 @@
 /**
- * Tells an outage from a step of the date (docs/internals/replication.md#outages-by-the-date). Both move the calendar's
- * offset; the move is called its rise.
+ * Tells an outage from a step of the date (docs/internals/replication.md#downtime). Both move the calendar's offset;
+ * the move is called its rise. While the dates of the nodes are right, no key ends early.
+ *
+ * A rise counts as an outage only at the start of a view. Counting a later one would also shorten the TTLs of keys that
+ * were written after the outage.
+ *
+ * From feature level 7, two rules guard against a wrong date. If both readings of the uptime are of one boot, the
+ * uptime caps the outage. Without that cap, a rise that makes up for an earlier setback is reduced by it. So a setback
+ * hides at most twice its size, once.
  * @module
  */
 import { AGREEMENT_MS, TOLERANCE_MS } from "./agreement.ts";

@@ -1,6 +1,8 @@
 /**
  * The log in memory: the entries after `base`. A run is the consecutive entries of one view, and the runs describe the
  * log's shape.
+ *
+ * Invariant: indexes are consecutive and views never decrease, so two logs that share a viewstamp are equal up to it.
  * @module
  */
 import { LazyEntry } from "../../protocol/codec/lazy-entry.ts";

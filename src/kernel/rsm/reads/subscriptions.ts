@@ -1,7 +1,11 @@
 /**
  * Subscriptions are queries that the primary holds back until their result differs from the one that the client has
- * (docs/internals/messages.md#subscriptions). The client asks for each result when it is ready, so nothing queues up
+ * (docs/internals/replication.md#subscriptions). The client asks for each result when it is ready, so nothing queues up
  * behind a slow reader. Nothing is written to the log.
+ *
+ * A subscription that is kept after its answer saves only the sending and checking of its query. The primary still
+ * pushes nothing unasked: such a result could be on its way while a later write finishes, and the client's loop would
+ * then get a result without that write.
  * @module
  */
 import type { Resume, Subscribe } from "../../protocol/client-messages.ts";

@@ -1,5 +1,7 @@
 /**
  * Compares this replica's results with those that the cluster has served (docs/internals/machines.md).
+ *
+ * Invariant: a state that differs from the newest served result is not trusted again until a snapshot replaces it.
  * @module
  */
 import type { Results } from "../../protocol/messages.ts";

@@ -1,7 +1,10 @@
 /**
  * The replicated time until which this node knows that the cluster could commit. Replicated time also runs on a primary
- * that cannot, and that time must not count against leases (docs/internals/replication.md#pauses-of-leases). Knowing
- * too little only makes a lease last longer.
+ * that cannot commit, but nobody can renew an HTTP lease there. So from feature level 7 the primary logs such a pause,
+ * and the gateway takes it off the clock of leases and idempotency keys.
+ *
+ * A new primary knows when the pause began from its last entry and the unbroken heartbeats after it. If it has missed
+ * some, a lease only lasts longer, by at most its TTL.
  * @module
  */
 import type { Heartbeat } from "../../protocol/messages.ts";

@@ -251,7 +251,7 @@ const DONE: Promise<void> = Promise.resolve();
 
 type LossListener = (loss: ViewstampError) => void;
 
-/** The deadline from `maxHoldMs`. */
+/** The deadline from `maxHoldMs`. The machine has none, because the session of a frozen client expires anyway. */
 interface Limit {
   /** Once the use has ended, this is when its delay began. */
   until: number;

@@ -1,5 +1,19 @@
 /**
  * The part of `close` that keeps each lock until its callback has ended (docs/internals/lock-protocol.md).
+ *
+ * The reasons for the rules of a shutdown:
+ *
+ * - Callbacks that never read `lock.signal` may finish before calls are refused. Refusing their writes would make the
+ *   next holder repeat their work.
+ * - A request rejects only after its lock is released, because the caller's `catch` may exit the process.
+ * - Once the signals have aborted, reads are refused as well as writes. Otherwise a loop that stores its progress in a
+ *   key could keep reading the old value, and repeat the same work.
+ * - A `singleFlight` callback whose signal has aborted stores no result, because the result may be partial.
+ * - The drain begins only after the workers have handed their jobs back. Aborting a lock's signal before that could
+ *   fail a job's attempt, or make the program exit too soon.
+ *
+ * A rule that helps one program easily harms another, so check a new one against
+ * test/services/app/shutdown-programs.test.ts.
  * @module
  */
 import { sleep } from "../../../kernel/client/aborts.ts";

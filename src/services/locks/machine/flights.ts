@@ -1,6 +1,9 @@
 /**
  * The state of `singleFlight` (docs/internals/lock-protocol.md). A flight is one computation of a key's result, however
  * many attempts it takes. Until it has a result, exactly one of its callers is running and the others wait.
+ *
+ * The notice that a flight has ended never carries the result, because a step's output would then grow with the number
+ * of callers times the result's size.
  * @module
  */
 import type { CommandContext, StepContext } from "../../../kernel/machine/definition.ts";

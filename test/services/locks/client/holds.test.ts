@@ -1,4 +1,4 @@
-// The table "How a hold ends" of docs/internals/lock-protocol.md, for the holds of a lock client.
+// How each kind of hold of a lock client ends (docs/internals/lock-protocol.md#how-a-hold-ends).
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { ClusterLocks } from "../../../../src/services/locks/cluster-locks.ts";

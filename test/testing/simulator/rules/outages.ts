@@ -1,6 +1,6 @@
 /**
  * The most that the TTLs of keys and results may have counted beyond replicated time
- * (docs/internals/replication.md#outages-by-the-date).
+ * (docs/internals/replication.md#downtime).
  * @module
  */
 import { decodeValue } from "../../../../src/kernel/protocol/codec/values.ts";

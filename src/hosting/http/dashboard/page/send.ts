@@ -1,6 +1,6 @@
 /**
- * Sends changes. Each has a deadline on the nodes' own clocks, and the page gives up only after it, so a change that
- * is held up on its way is never made later (docs/internals/messages.md#deadlines).
+ * Sends changes. Each has a deadline on the nodes' own clocks, and the page gives up only after it, so a change that is
+ * held up on its way is never made later. src/kernel/protocol/deadline.ts explains the method.
  * @module
  */
 import type { ClockReading, Deadline } from "../../../../kernel/protocol/deadline.ts";
