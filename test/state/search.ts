@@ -1,4 +1,10 @@
-// `npm run state`: searches for violations of the law. docs/internals/contributing.md#the-state-law lists the options.
+// `npm run state`: searches for violations of the law (docs/internals/contributing.md#the-state-law).
+//
+//   --minutes=N  how long to try fresh seeds
+//   --seed=N     replays one run; add --trace to print it
+//   --eager      restores after every entry, which shows the first entry that breaks an index
+//   --release    tests the source of the last release
+//   --coverage   lists the branches that the runs did not reach
 import { randomInt } from "node:crypto";
 import { parseArgs } from "node:util";
 import { extractRelease, LAST_RELEASE } from "../compat/release.ts";

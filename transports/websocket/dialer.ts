@@ -3,6 +3,7 @@
  * @module
  */
 import type { LookupFunction } from "node:net";
+// The named imports of this package fail at link time on Node and Deno.
 import WebSocket from "isomorphic-ws";
 import { invalidOption } from "../../src/kernel/protocol/option-checks.ts";
 import {

@@ -1,11 +1,15 @@
 /**
- * Connects processes to the node of a directory, without a port (docs/internals/storage.md).
+ * Connects processes to the node of a directory, without a port (docs/internals/storage.md#a-shared-directory).
  *
  * The socket is outside the directory, because tools that copy or watch files fail on one. Its name derives from the
  * lock. A process that cannot see it, as in another container, asks for a second socket inside the directory.
  *
  * Both ends prove that they may change this very directory: the node sends a nonce, the dialer creates the file that
  * the nonce and the lock name, and the node removes that file.
+ *
+ * That proof is needed because any local user can connect to an abstract socket, and a copy of the directory has the
+ * lock's id too. Each frame follows its length, in four bytes. The dialer names a service: `client` speaks the usual
+ * protocol, and `about` is the idle connection by which a process notices the owner's death.
  * @module
  */
 import { Buffer } from "node:buffer";

@@ -1,6 +1,9 @@
 /**
  * Each handle of a single node notes in the directory which process has its session. The node ends the session once
  * the kernel shows that process gone. Without a readable note a session expires by its TTL, so disk errors are ignored.
+ *
+ * A process that has ended trusts no lock, so its session may end before its TTL. Its writes to other systems may still
+ * be under way, so the session ends as expired, and `lockDelayMs` applies.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
  * V8 lets dead byte arrays pile by tens of MiB before it collects them, whatever the container's size. In a small
- * container that is the application's part, so a node there asks for collections earlier (docs/internals/resources.md).
+ * container that is the application's part, so a node there asks for collections earlier.
  * @module
  */
 const MIB = 1024 * 1024;

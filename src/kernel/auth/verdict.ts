@@ -1,5 +1,9 @@
 /**
  * Decides whether a caller may make a call. Connections and HTTP requests share this rule.
+ *
+ * A call needs the rights of every version that may execute it. A version that the node holds back cannot, so its
+ * `names` do not count. When the hold ends, the node closes the connections that have made such calls, so that they are
+ * checked again. It offers the version only when such HTTP requests have ended.
  * @module
  */
 import type { CallAccess, HeldVersions } from "../protocol/access.ts";

@@ -1,6 +1,10 @@
 /**
  * Libraries such as Lodash keep `Math.random` or `Date.now` when they load, and so miss the replacements that last for
  * one handler. Those two are therefore wrapped for good, in functions that give the real values outside a handler.
+ *
+ * The wrapper of `Math.random` has a random stream of its own, so that a logger that draws numbers on one node does not
+ * shift the handler's. A library that has loaded earlier holds the engine's function, and only the running hash can
+ * find its calls.
  * @module
  */
 import { runningHandler } from "./running-handler.ts";

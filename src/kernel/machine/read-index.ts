@@ -1,5 +1,5 @@
 /**
- * The read sets of one machine's live queries (docs/internals/machines.md#read-sets). Only a primary has them, and
+ * The read sets of one machine's live queries (docs/internals/machines.md#live-queries). Only a primary has them, and
  * nothing here reaches a reply, the log or a snapshot.
  * @module
  */

@@ -1,6 +1,11 @@
 /**
  * Finds a copy of a row that one run of a handler changed and did not store, however many rows the handler has read
  * (docs/internals/machines.md#tables).
+ *
+ * A decoded copy can take many times the memory of its bytes, so holding every copy of a large table would exhaust the
+ * heap. Later copies therefore have traps, and are held only for a while after a write has touched them. The check
+ * misses only a write that no trap sees: to bytes that were taken before their copy was released, or by reflection, as
+ * with `Map.prototype.set.call`.
  * @module
  */
 import { addParts, hasOwnChange, idOf, isStored, refuseLoss } from "./lost-changes.ts";

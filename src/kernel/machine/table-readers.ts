@@ -1,5 +1,5 @@
 /**
- * The live queries that have read one table or index, by what they have read (docs/internals/machines.md#read-sets).
+ * The live queries that have read one table or index, by what they have read (docs/internals/machines.md#live-queries).
  * A write that overlaps a read reports the query and removes that read. So the writes between two runs of a query cost
  * no more than its reads, however many they are.
  * @module

@@ -1,4 +1,8 @@
 // node test/bench/soak/long.full.ts [--rounds=30] [--round-ms=60000] [--orders-per-second=N] [--backlog=200000]
+//
+// It fails if orders pile up, because that would hide a leak or mimic one. So run it on an otherwise idle computer.
+// A fresh node's heap grows for a while, with compiled code, the keys' history and the log, so a short run looks like a
+// leak.
 import { parseArgs } from "node:util";
 import { test } from "uvu";
 import { soak } from "./soak.ts";

@@ -1,6 +1,9 @@
 /**
  * The guard of an array. It changes the state's own array and logs how to undo that, so that `shift` and `splice` move
  * the items as fast as ever.
+ *
+ * From feature level 8 an array keeps its holes. Their number is bounded, because one far index would otherwise make
+ * each later loop hang every node, also in a replay.
  * @module
  */
 import { MAX_HOLES } from "../../protocol/codec/values.ts";

@@ -1,6 +1,10 @@
 /**
  * A plain state is a graph of *guards*, one for each of its objects (docs/internals/machines.md#guards). A guard is
  * made when its object is stored, and holds only its latest proxy, so reading allocates nothing that is not counted.
+ *
+ * Guards that were made as a handler reads would have to last until it returns, so one loop over a large state would
+ * exhaust the heap. A command may also change every object of a state that fills the quota, so the changes that wait in
+ * a guard must stay small.
  * @module
  */
 import { StandIn } from "../../protocol/codec/values.ts";

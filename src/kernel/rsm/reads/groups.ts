@@ -1,5 +1,5 @@
 /**
- * Sorts subscribers into the groups that share a run (docs/internals/machines.md#sharing), and caches each group's
+ * Sorts subscribers into the groups that share a run (docs/internals/machines.md#live-queries), and caches each group's
  * last result for a moment.
  * @module
  */

@@ -1,5 +1,8 @@
 /**
- * Names the log entry at which a replica has diverged (docs/internals/machines.md#naming-the-command).
+ * Names the log entry at which a replica has diverged.
+ *
+ * Hashes are compared only once per heartbeat. So a replica that has diverged asks the primary for its hashes since the
+ * last match, and the first index at which they differ is the entry at fault.
  * @module
  */
 

@@ -1,6 +1,9 @@
 /**
  * Makes short file system calls on the event loop while the disk is fast, because a round trip through the thread pool
- * wakes two threads (docs/internals/resources.md).
+ * wakes two threads.
+ *
+ * A slow disk must not block the event loop, so after a slow call all calls go to the pool for a while. A disk that
+ * hangs without warning does block the process, which its peers handle as a pause.
  * @module
  */
 

@@ -5,6 +5,11 @@
  *
  * Lock files have increasing numbers. To take over, a process creates a higher one and then checks that no other
  * process has done so. So two processes that find the same dead owner cannot both win.
+ *
+ * An owner may write after it has been replaced, if it pauses between the check of its lease and the write. So a
+ * successor that has not seen it end starts a new segment, replaces the watermark file, and removes the old owner's
+ * temporary files. That assumes that no owner pauses inside the removal of an unfinished snapshot for as long as two
+ * successors take to reuse its name.
  * @module
  */
 

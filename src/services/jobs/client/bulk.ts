@@ -1,5 +1,8 @@
 /**
  * Retries, cancels or deletes the jobs of a state, one batch after the other.
+ *
+ * A delayed or blocked job can be brought forward to a position that the cursor has passed. So those states are scanned
+ * again until a pass changes nothing.
  * @module
  */
 import { printable } from "../../../kernel/util/printable.ts";

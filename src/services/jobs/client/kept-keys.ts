@@ -1,6 +1,9 @@
 /**
  * The attempts that a closing worker has given up while their code still runs. The machine keeps their keys until the
- * worker no longer lists them (docs/internals/jobs.md#closing).
+ * worker no longer lists them.
+ *
+ * No other job of a kept key starts, so it cannot overlap the handler that still runs. The session outlasts `close` for
+ * that purpose, except with `drainLocks: "release"`.
  * @module
  */
 import { RELEASES } from "../../../kernel/client/accepting.ts";

@@ -1,5 +1,9 @@
 /**
  * The runs that a worker has suspended lately. Their handlers may be busy with something that the worker cannot see.
+ *
+ * If such a handler makes a call, returns or throws, its run was suspended too soon, and the worker wakes the job. A
+ * handler may also do that in reaction to the abort of `job.signal`, which would wake the job again and again. So when
+ * a resumed run suspends, its signal is aborted only later.
  * @module
  */
 import type { Environment, Timer } from "../../../kernel/protocol/environment.ts";

@@ -1,5 +1,9 @@
 /**
- * The job that `onEnd` adds when another one ends (docs/internals/jobs.md#the-jobs-of-onend).
+ * The job that `onEnd` adds when another one ends.
+ *
+ * The entry that ends a job also adds this one, and nothing can refuse that. So the quota is held beforehand: the
+ * ledger charges each unfinished job of such a queue for the largest job that its end can add. The id of the added job
+ * begins with `@end.`, which no caller can choose. That is how its own end is known to add no further job.
  * @module
  */
 import { utf8Length } from "../../../kernel/protocol/codec/bytes.ts";

@@ -1,5 +1,8 @@
 /**
  * Executes one log entry: first its change, and then what that has left for the end.
+ *
+ * Waking a worker changes its row. The code that causes the wake-up may hold an older copy of that row, and writing the
+ * copy back would undo the change. So workers are woken only at the end.
  * @module
  */
 

@@ -1,6 +1,9 @@
 /**
  * The ids that stay taken after their jobs have given way to newer ones. They follow the queue's present retention, so
  * a shorter one frees their memory even while new jobs are refused.
+ *
+ * Only a 96-bit hash of each id is kept, which is keyed with the cluster's salt. With 100 million kept ids, the chance
+ * that a new id collides with one of them is about 1e-21.
  * @module
  */
 import type { JobRef, JobState } from "./calls.ts";

@@ -4,6 +4,9 @@
  * Time zones differ between engines, so the machine cannot evaluate a cron expression. When a slot comes, the machine
  * tells a worker of the queue (in version 1, all of them). That computes the following slots and calls `fire`, and the
  * first call for a revision wins.
+ *
+ * An outage may delay `fire`. So the machine chooses among the slots by the date at which the command executes, and one
+ * outage never adds two jobs. The next slot only moves forward, so nothing repeats if the date steps back.
  * @module
  */
 import { encodeShortLived } from "../../../kernel/protocol/codec/values.ts";

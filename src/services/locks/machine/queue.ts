@@ -38,7 +38,9 @@ export interface Waiter {
 
 /** The numbers of queued requests that need special handling, so that a queue without any is never scanned for them. */
 interface Count {
+  /** The `ifAvailable` requests. */
   readonly probes: number;
+  /** The `steal` requests. */
   readonly thieves: number;
   readonly inquiries: number;
   readonly groups: number;

@@ -1,6 +1,9 @@
 /**
  * Tells `onError` if a step awaits a child that needs the concurrency slot of the step's own job. A running step keeps
  * that slot, so neither can go on. The check only reads, and changes no limit.
+ *
+ * The check does not see a child that a step awaits through an `async` function or a combinator from outside the step.
+ * That looks the same as a child beside a slow step, which is healthy.
  * @module
  */
 import type { Timer } from "../../../../kernel/protocol/environment.ts";

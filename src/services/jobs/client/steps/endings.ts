@@ -1,5 +1,10 @@
 /**
  * The handler's return and its commits, which end the job, and so wait for the job's steps.
+ *
+ * A step that the handler has got past may have lost to a timer and never end, or may belong to a function that was not
+ * awaited and still be needed. The worker cannot tell these apart, so it waits a bounded time for each try. A last try
+ * that is cut off goes to `onError`, and gets no record: a replay would give that failure to a handler that has gone on
+ * without it.
  * @module
  */
 import type { Scope } from "../../../common/scopes.ts";

@@ -1,8 +1,12 @@
 /**
- * Tells `job.version` whether older code has taken a job past its place (docs/internals/jobs.md#versions-of-a-handler).
+ * Tells `job.version` whether older code has taken a job past its place.
  *
  * The calls that a `catch` made before it rethrew leave the same records as those of an old branch. Only the current
  * code knows which they are, so a rehearsal runs it over the journal with that failure put back. It runs no step.
+ *
+ * The evidence for older code is a call that the journal has, but that this replay has not made yet. The calls that the
+ * rehearsal makes before it reaches `job.version` do not count as such evidence. If the rehearsal ends before
+ * `job.version`, neither do the calls that the failed step's note lists as its cleanup.
  * @module
  */
 import { inScope } from "../../../common/scopes.ts";

@@ -1,5 +1,12 @@
 /**
  * A run's copy of the journal. It says which call settles next, and which failures the end of the attempt forgets.
+ *
+ * An attempt that ends with an error forgets each failure that is that error or one of its causes. It also forgets each
+ * failure after which the handler made no further call, unless an earlier run got past that failure.
+ *
+ * If an earlier run caught a failure and went on to a call that this run has not made, the two runs have taken
+ * different branches. The failure then stays recorded, because running the step again could add the effects of one
+ * branch to those of the other.
  * @module
  */
 import { callOf, type History, historyNameOf, isNote, undoNameOf } from "../../machine/journal/notes.ts";

@@ -2,6 +2,10 @@
  * One run of a job that is being undone (docs/internals/jobs.md#undoing-a-job). It replays the handler only to collect
  * the undo functions, and calls those that are due, newest first. A try that fails ends the run, and the machine counts
  * it.
+ *
+ * A deploy may have added steps before the one to undo. Running them would give a cancelled job new effects, so such a
+ * step resolves with a placeholder. An undo that runs after a placeholder may lack a value that it needs, so its call
+ * counts as in doubt.
  * @module
  */
 

@@ -1,6 +1,9 @@
 /**
  * A saga that starts afresh adds its descendants again. Each takes over the id and the key of the finished job that it
- * replaces (docs/internals/jobs.md#a-fresh-start).
+ * replaces.
+ *
+ * Nothing is freed before the new job takes over, so no other job of the key gets ahead. A finished job that has undos
+ * left is not replaced.
  * @module
  */
 import type { AddInput, JobRef } from "../calls.ts";

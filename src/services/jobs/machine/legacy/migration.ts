@@ -1,5 +1,9 @@
 /**
- * Migrates the tables, and repairs what version 3 may have corrupted (docs/internals/jobs.md).
+ * Migrates the tables, and repairs what version 3 may have corrupted.
+ *
+ * Version 3 wakes workers in the middle of an entry, so it can write a worker's row from a stale copy and leave a wrong
+ * entry in an index. It must keep that fault, or its logs would replay differently. Indexes are not in snapshots, so a
+ * restored replica lacks the wrong entry. A replica that has made such a write therefore rebuilds its indexes here.
  * @module
  */
 import type { JobsRules, JobsVersion } from "../rules.ts";

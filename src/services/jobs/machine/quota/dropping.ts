@@ -1,6 +1,14 @@
 /**
  * Frees quota for live work by giving up what is kept only for the record. Heaps differ, so the primary decides how
  * much may stay, and logs that.
+ *
+ * Things give way in this order:
+ *
+ * - The data, results and steps of done and cancelled jobs. They are passed over while they are less than a quarter of
+ *   what is droppable, so that weeks of errors cannot displace new results.
+ * - The errors and progress of unfinished jobs.
+ * - A failed job's earlier errors, and all but the start of its last.
+ * - The rest of that error. A stock error takes its place, which still says whether an effect was left undone.
  * @module
  */
 

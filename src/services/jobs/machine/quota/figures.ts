@@ -102,7 +102,7 @@ export interface SetAside {
   readonly turn?: Turn;
 }
 
-/** Where a running job stands among those that hold large steps (docs/internals/jobs.md#large-steps-take-turns). */
+/** Where a running job stands among those that hold large steps (`turns.ts`). */
 export interface Turn {
   /** Digits that stand for the job which goes first, unless that is this one. */
   readonly ahead: string | undefined;

@@ -33,7 +33,7 @@ export const SHORTAGE = {
   firstRecordWaitMs: 5000,
 } as const;
 
-/** What jobs may add to the state by running (docs/internals/jobs.md#the-account). */
+/** What jobs may add to the state by running. A job that starts is unpacked, and then counts for more. */
 export const RUNNING = {
   /** Their part of the quota that would be free without them. The rest is for other writes, such as their handlers'. */
   share: 0.6,

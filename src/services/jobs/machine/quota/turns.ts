@@ -1,6 +1,16 @@
 /**
- * Which job goes first with its large steps (docs/internals/jobs.md#large-steps-take-turns). Only the primary's
- * admission asks.
+ * Which job goes first with its large steps. Only the primary's admission asks.
+ *
+ * A step's large value stays until its job ends, so jobs that each hold one could keep out each other's next. One job
+ * therefore goes first, and may use all free quota. A job and its unfinished descendants are a family, and share a
+ * turn. A job that sleeps or waits for a message never goes first, because that may take weeks.
+ *
+ * So a backlog drains at any concurrency if each job fits into the quota that a full backlog leaves, or into half of
+ * what a shorter one leaves. A step does not declare its job's later values, so a stronger promise would make a cluster
+ * with little free quota run all such jobs singly.
+ *
+ * A backlog of families drains if one family fits beside the steps of one further job for each concurrency slot that it
+ * waits for. A stronger promise would keep a slot empty for as long as a child runs.
  * @module
  */
 

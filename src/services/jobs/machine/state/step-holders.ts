@@ -1,6 +1,6 @@
 /**
- * The unfinished jobs that hold large values of steps, which only their ends free
- * (docs/internals/jobs.md#large-steps-take-turns). Only the primary's admission reads this index.
+ * The unfinished jobs that hold large values of steps, which only their ends free. Only the primary's admission reads
+ * this index.
  * @module
  */
 import type { JobRef } from "../calls.ts";

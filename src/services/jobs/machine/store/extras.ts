@@ -1,6 +1,8 @@
 /**
  * The `extras` of a prepaid job as bytes: a bit for each field that is present, then their values in a fixed order.
  * Snapshots of version 7 hold these bytes and its account counts them, so a change needs a new machine version.
+ *
+ * A new option of jobs goes into `extras`, and needs a line in this file.
  * @module
  */
 

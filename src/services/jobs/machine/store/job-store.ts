@@ -1,5 +1,8 @@
 /**
  * The jobs of all queues, each under a handle, and the orders by which indexes sort those handles.
+ *
+ * A packed job is decoded on demand, so code must not rely on the identity of a `Job`. While there is free quota,
+ * packing changes no answer and no order.
  * @module
  */
 import type { Job, Position } from "../state/rows.ts";

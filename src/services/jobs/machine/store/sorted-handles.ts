@@ -1,5 +1,8 @@
 /**
  * A sorted set of handles, at four bytes each. It stores no keys: a comparison reads the record.
+ *
+ * Even the index by id is such a set, because a hash table would pause to grow, and callers could choose ids that
+ * collide.
  * @module
  */
 import { assert } from "../../../../kernel/protocol/errors.ts";

@@ -1,6 +1,13 @@
 /**
  * What a worker from level 4 on is told besides: more about each job that it takes, and the failures that no handler
  * has seen.
+ *
+ * A job's idempotency key must be fixed when the job is added, so that a cluster restored from a backup gives the same
+ * key. It must also cost a waiting job no memory. So the key is computed from the job's date, its first position in the
+ * order of jobs, and the cluster's salt, which keeps different clusters apart.
+ *
+ * Stored logs also hold workers of lower levels, which cannot run every job. A job with a journal needs level 3, one
+ * with an undo level 4, one with a large value or a stream level 5, and one with a large value in its stream level 6.
  * @module
  */
 

@@ -1,6 +1,14 @@
 /**
- * Checks that a replay repeats the changes that earlier runs have noted (docs/internals/jobs.md#changes-to-the-data).
- * It repeats the handler's own by itself, and never those of a finished step.
+ * Checks that a replay repeats the changes that earlier runs have noted. It repeats the handler's own by itself, and
+ * never those of a finished step.
+ *
+ * Before a replay makes a call that has no record, commits or returns, it looks for the noted hashes. A missing change
+ * fails the job, unless one of its steps is running again. The worker does not write the change back from the step's
+ * result, because it would have to guess which changes a parallel branch repeats, and which objects are shared.
+ *
+ * The check is not exact. It misses a step's change if other code gives the field the same value in the replay, as when
+ * both add 1. It also misses changes beyond the bounds of `watched-data.ts` and `change-notes.ts`, and accepts any new
+ * value for a change that came in the microtasks in which the handler itself may have been running.
  * @module
  */
 import { callOf, isChangeNote } from "../../../machine/journal/notes.ts";

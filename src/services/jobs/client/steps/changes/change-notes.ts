@@ -1,6 +1,9 @@
 /**
- * Notes what changes in a handler's data while its steps run (docs/internals/jobs.md#changes-to-the-data). JavaScript
- * does not say who has made a change, so a note only says when it came.
+ * Notes what changes in a handler's data while its steps run. JavaScript does not say who has made a change, so a note
+ * only says when it came.
+ *
+ * A note has the path and a hash of each changed field, and the steps that were running. A replay then shows who made
+ * the change: it repeats the handler's changes, and not those of a finished step (`change-check.ts`).
  * @module
  */
 import { unlessThrown } from "../../../../../kernel/util/unless-thrown.ts";
