@@ -36,7 +36,14 @@ const MIN_CLAIM_MS = 5 * 60_000;
 /** The part of a node-cron key that follows the task's name. */
 const SCHEDULED_TIME = /:\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
-/** Returns a coordinator for `cron.setRunCoordinator` or a task's `runCoordinator`. */
+/**
+ * Returns a coordinator for `cron.setRunCoordinator` or a task's `runCoordinator`.
+ *
+ * In an outage, a run waits for the cluster. The run is skipped if that wait times out, or if the next run becomes due.
+ *
+ * The cluster remembers each run for five minutes, or for node-cron's `distributedLease` if that is longer. An instance
+ * whose clock is behind by more than that repeats the run.
+ */
 export function cronCoordinator(
   locks: Pick<ClusterLocks, "runOnce">,
   { prefix = "cron/" }: CronCoordinatorOptions = {},

@@ -38,7 +38,11 @@ export interface VerrouStore {
   extend(key: string, owner: string, duration: number): Promise<void>;
 }
 
-/** Returns a `driver` for `new Verrou`. Its `factory()` is the store for `new LockFactory`. */
+/**
+ * Returns a `driver` for `new Verrou`. Its `factory()` is the store for `new LockFactory`.
+ *
+ * The keys are written with `neverEarly`, so a wrong date never ends a lock early.
+ */
 export function verrouStore(
   client: Pick<CallsOf<typeof kv>, "get" | "delete" | "transact">,
   { prefix = "verrou/" }: VerrouStoreOptions = {},

@@ -35,6 +35,13 @@ import type { UntypedQueues } from "../services/jobs/client/types.ts";
  * Calls that begin together share a request.
  * `Queues` maps the name of each job queue to the type of its data.
  *
+ * A shared request has at most 128 calls. Calls of different incoming requests of a Worker never share one. If a proxy
+ * refuses `/v1/batch`, every call is sent alone.
+ *
+ * The cluster remembers a write's answer for twice the call's `timeoutMs`, but at least 5 minutes and at most an hour.
+ * A client's later writes let the cluster delete its earlier answers. If you create a new client for each write, the
+ * answers can pile up until calls reject with `Overloaded`.
+ *
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeClientOptions): EdgeApp<Queues> {

@@ -75,12 +75,7 @@ function start({ place, code, output }, label, url) {
     document: { body: Object.defineProperty({}, "textContent", { set: log }) },
     poll,
     fetch: async () => {},
-    sendReminders: async () => {},
     refresh: () => sleep(5000, { accessToken: "token" }),
-    schedule: ({ signal }) => {
-      log("leading");
-      return sleep(3600_000, undefined, { signal });
-    },
   };
   const access = `cluster: "${url}", onTrouble() {}${isSingleCall(run) ? ", timeoutMs: 600_000" : ""}`;
   const placed = code.replace(/"ws:\/\/[^"]*"/g, `"${url}"`).replace(/data: "\.\/[\w-]*data"/, access);

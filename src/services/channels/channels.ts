@@ -11,6 +11,12 @@ import type { ChannelStore, Channels } from "./types.ts";
 
 /**
  * Returns channels on `app.kv`. Their keys begin with `prefix`, by default `"channel/"`, where nothing else may write.
+ *
+ * A right to read these keys also allows listing the messages that have not expired, and a right to write them allows
+ * deleting those messages.
+ *
+ * Channels work in a browser too. An edge client can only publish. Under `openTest`, `await app.drain()` delivers the
+ * messages.
  */
 export function createChannels<Messages extends object = Record<string, unknown>>(
   store: ChannelStore,

@@ -41,11 +41,21 @@ export interface EdgeClientOptions {
    * The time limit of calls and lock requests that have no `timeoutMs` of their own. Default 30 000, at most 1 800 000.
    */
   readonly timeoutMs?: number | undefined;
-  /** The client also asks the next address when a node has not answered for this many milliseconds. Default 1000. */
+  /**
+   * The client also asks the next address when a node has not answered for this many milliseconds. Default 1000.
+   *
+   * Three things do not count as silence, because another attempt would only slow the call down: a response that is
+   * still arriving, a wait while this client's earlier calls are being answered, and the upload of 16 kB or more. For
+   * an upload, the client allows a second for each 100 kB, up to half of the call's remaining time.
+   *
+   * At most 256 calls at a time ask a second node in this way. Lock requests and renewals are exempt from that limit.
+   */
   readonly silenceMs?: number | undefined;
   /**
-   * Sends the requests, for example through a service binding. Default: the global `fetch`. With this option, calls
-   * share a request only if `credential` is given too, which may be `""`.
+   * Sends the requests. For a service binding, pass `env.NODES.fetch.bind(env.NODES)`. Default: the global `fetch`.
+   *
+   * Your function might add the current user's identity to each request, so calls share a request only if you also pass
+   * `credential`. On a cluster without a secret, pass `credential: ""`.
    */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }
@@ -54,11 +64,21 @@ export interface EdgeClientOptions {
 export interface EdgeLockOptions extends Pick<LockOptions, "mode" | "ifAvailable" | "steal" | "signal" | "owner"> {
   /**
    * Rejects with `Timeout` if the lock is not granted within this many milliseconds. Default: the client's `timeoutMs`.
+   *
+   * The maximum is 86,400,000. If no node is reachable, the request fails after `timeoutMs + silenceMs`. With `steal`,
+   * a value below a second counts as a second, because the cluster waits that long for a client that has cached the
+   * lock.
+   *
+   * The client withdraws a request that times out or is aborted, except a `steal`. If the withdrawal does not reach the
+   * cluster, the cluster may still grant the lock, which then expires after `ttlMs`.
    */
   readonly timeoutMs?: number;
   /**
-   * The cluster frees the lock this many milliseconds after the last renewal. Default 10 000. It must outlast a
-   * failover.
+   * The cluster frees the lock this many milliseconds after the last renewal. Choose a time that outlasts a failover.
+   * Default 10 000, from 500 to 600 000.
+   *
+   * The client renews the lease every quarter of this time. If renewals fail, it reports the lock as lost after about
+   * 90 % of this time, before another client can get the lock.
    */
   readonly ttlMs?: number;
 }
@@ -77,6 +97,13 @@ export interface EdgeLock extends Lock {
 export interface EdgeLocks {
   /**
    * Waits for the lock, holds it while the callback runs, and releases it. Resolves to the callback's result.
+   *
+   * After a steal, the holder gets `LockLost` at its next renewal. The call can also reject with `LockLost` after the
+   * callback has finished, if the lease had ended by then.
+   *
+   * A free lock costs two HTTP requests, and a long wait costs another every 8 seconds. The name travels in the URL,
+   * which a node limits to 16 KiB and many proxies to 8 KiB.
+   *
    * @throws {ViewstampError} `LockLost`, even if the callback is still running; `Timeout`; `InvalidOptions`
    */
   request<T>(name: string, callback: (lock: EdgeLock) => T): Promise<Awaited<T>>;

@@ -15,17 +15,42 @@ export interface KvPut {
   readonly value: KvValue;
   /** The key expires after this many milliseconds, a whole number from 1. Default: it does not expire. */
   readonly ttlMs?: number | undefined;
-  /** For locks and lockouts: `ttlMs` ignores the date, so it may end late after an outage, but never early. */
+  /**
+   * Makes sure that the key does not expire before `ttlMs` has passed, as a lock or a lockout needs. The key may then
+   * expire late after an outage. Default: `false`.
+   *
+   * A TTL keeps running while the cluster is down. If the primary starts again on the same Linux host without a reboot,
+   * the host's uptime measures the outage, and a wrong date ends no key early. A paused virtual machine's uptime may
+   * stand still, and its keys then live longer by the pause.
+   *
+   * In every other case, the date on which a majority of the nodes agree measures the outage. A key can then live about
+   * 2 s longer, and a date that is ahead ends the key early. Setting the date while the cluster runs changes no TTL.
+   *
+   * With `neverEarly`, an outage counts only if the uptime proves it. The uptime proves nothing in a container with a
+   * boot id of its own, or on Deno without `-A`.
+   */
   readonly neverEarly?: boolean | undefined;
-  /** Whether the key is deleted when this client's session ends. Default: `false`. */
+  /**
+   * Whether the key is deleted when this client's session ends, unless another client has overwritten it. An ephemeral
+   * key may also have a `ttlMs`. Default: `false`.
+   */
   readonly ephemeral?: boolean | undefined;
-  /** A lock's fencing token. The call rejects with `Fenced` if the key has seen a higher one, even before a delete. */
+  /**
+   * The fencing token of an exclusive lock. The call rejects with `Fenced` if the key has been written with a higher
+   * token, even if the key has since been deleted or has expired.
+   *
+   * A write without `fence` is never refused, and leaves the key's highest token unchanged. `fence: undefined` is
+   * refused, because it usually means that the lock is missing.
+   */
   readonly fence?: bigint | undefined;
 }
 
 /**
- * A write of `transact` or `commit`. If the key has a TTL or is ephemeral, the write must say what becomes of that, or
+ * A write of `transact` or `commit`. If the key has a TTL or is ephemeral, the write must say whether it stays so, or
  * the call rejects with `InvalidInput`.
+ *
+ * `keep: true` keeps the TTL running, and keeps an ephemeral key with its session. `ttlMs: null` makes the key
+ * permanent. A number in `ttlMs` starts a new TTL; for an ephemeral key, also pass `keep: true` or `ephemeral`.
  */
 export interface KvWrite extends Omit<KvPut, "ttlMs"> {
   /** The TTL in milliseconds. With `null` the key has none, and is ephemeral only if the write says so. */
@@ -191,13 +216,24 @@ export type KvCommands = {
   readonly transact: Command<KvState, KvTransaction, KvTransacted>;
   /**
    * Adds to a counter, and returns the result.
+   *
+   * Rejects with `InvalidInput` if the stored value or the sum is not a safe integer.
+   *
    * @example
    * ```ts
    * const { value } = await app.kv.increment({ key: "visits" });
    * ```
    */
   readonly increment: Command<KvState, KvIncrement, KvCounter>;
-  /** Deletes all keys that begin with a prefix, in atomic batches of 1000. An empty prefix is refused. */
+  /**
+   * Deletes all keys that begin with a prefix, in atomic batches of 1000. An empty prefix is refused.
+   *
+   * If a later batch fails, the error has `outcomeUnknown`. Repeat the call in that case.
+   *
+   * A connected client's later writes under the prefix wait until the last batch has ended, so they are not deleted.
+   * Its other commands wait behind those writes only until a second batch begins, and its reads never wait. Keys that
+   * another client or an edge client writes meanwhile may be deleted.
+   */
   readonly deletePrefix: Command<KvState, string, KvDeleted>;
   /** Forgets the fencing tokens of the deleted keys that begin with a prefix. Stale writers can then recreate them. */
   readonly forgetFences: Command<KvState, string, KvDeleted>;
@@ -217,6 +253,9 @@ export type KvQueries = {
   readonly getWithTtl: Query<KvState, string, KvExpiring | undefined>;
   /**
    * Reads up to 1000 keys atomically. The results are in the order of the keys.
+   *
+   * Rejects with `InvalidInput` if the values have more than 224 KiB together.
+   *
    * @example
    * ```ts
    * const [theme, language] = await app.kv.getMany(["theme", "language"]);
@@ -226,6 +265,14 @@ export type KvQueries = {
   /**
    * All keys that begin with a prefix, or with `limit` one page of them. Beyond 16 MiB the call is refused; `entriesOf`
    * from `viewstamp/kv` reads any number.
+   *
+   * The keys are read in pages, and writes can happen between two pages. A key that exists throughout appears exactly
+   * once, and any other key at most once. To get all keys as they were at one moment, take the first batch of a
+   * `watch`.
+   *
+   * `list.live` runs again after a write to any key, and rejects if the keys outgrow one page. Prefer `watch` to follow
+   * a prefix.
+   *
    * @example
    * ```ts
    * const { entries } = await app.kv.list({ prefix: "users/" });

@@ -125,6 +125,9 @@ export class ClusterLocks extends LockClient {
    * callback. Runs therefore start in the order of their claims, but a run that lasts longer than `ttlMs` can overlap
    * the next one.
    *
+   * You cannot list claims, or release a claim before it expires. The cluster holds at most 100,000 unexpired claims.
+   * At that limit, a call with a new key rejects with `Overloaded`.
+   *
    * @example
    * ```ts
    * const { ran } = await locks.runOnce(`report ${day}`, { ttlMs: 24 * 3600_000 }, () => sendReport(day));
@@ -149,6 +152,18 @@ export class ClusterLocks extends LockClient {
    * its own callback, unless `retry` is `false`.
    *
    * The result may consist of plain objects, arrays, Map, Set, Uint8Array, Date and primitives, up to 128 KiB.
+   *
+   * Every caller gets its own copy of the result. Reading a result needs the right `locks:read:KEY`, and running the
+   * callback needs `locks:write:KEY`. At the quota, a new run rejects with `QuotaExceeded`, but a stored result can
+   * still be read.
+   *
+   * Do not call `singleFlight` with the same key from inside the callback, because the two calls would deadlock.
+   *
+   * If the process that runs the callback is paused until its session expires, another caller takes over. Two callbacks
+   * may then run at once. The paused one finds its signal aborted, and its result is discarded.
+   *
+   * During a long outage of the cluster, a call rejects with `LockLost`, or with `Timeout` after the client's
+   * `timeoutMs`. To wait longer, catch both errors and repeat the call.
    *
    * @example
    * ```ts

@@ -15,6 +15,13 @@ export interface KvMethods {
    * gets a new snapshot. The iteration ends when the signal aborts or the client closes. As in other calls, `signal`
    * and `timeoutMs` may be in the second argument.
    *
+   * A snapshot must fit in this process's memory. A change does not include the key's old value, and does not tell a
+   * deleted key from an expired one. A watch writes nothing to the log, and needs no session.
+   *
+   * The iteration throws `QuotaExceeded` if the primary already serves `maxSubscriptions` watches and live queries. It
+   * throws `Overloaded` if a snapshot has started over ten times, because the keys change faster than this client can
+   * download them.
+   *
    * @example
    * ```ts
    * for await (const batch of client.watch({ prefix: "config/" })) {
@@ -40,6 +47,8 @@ export interface KvMethods {
   /**
    * Writes an ephemeral key and keeps it present, through lost sessions and outages, until the registration or the
    * client is closed. The second argument applies only to the first write.
+   *
+   * Resolves after the first write. If it rejects with `outcomeUnknown`, the key may exist until the session ends.
    *
    * @example
    * ```ts

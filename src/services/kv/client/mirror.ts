@@ -37,6 +37,9 @@ export interface KvMirrorOptions {
 export interface KvMirror {
   /**
    * The value and version of a key, or `undefined`, as `client.get` returns them. The key includes the prefix.
+   *
+   * An expired key stays in the mirror until the cluster has deleted it.
+   *
    * @throws {ViewstampError} `Stale`, `Closed`, or `InvalidInput` for a key outside the prefix
    */
   get(key: string): KvVersioned | undefined;
@@ -45,7 +48,12 @@ export interface KvMirror {
    * @throws {ViewstampError} `Stale` or `Closed`
    */
   entries(): KvEntry[];
-  /** The copy includes every write that was acknowledged more than this many milliseconds ago. */
+  /**
+   * The copy includes every write that was acknowledged more than this many milliseconds ago.
+   *
+   * A mirror checks with the cluster at intervals of a third of `maxStaleMs`, and at least every 5 s. Even in a healthy
+   * mirror, this value rises to the length of that interval.
+   */
   readonly ageMs: number;
   /** Calls `listener` after each change of the copy. Returns a function that removes the listener. */
   subscribe(listener: (batch: KvWatchBatch) => void): () => void;

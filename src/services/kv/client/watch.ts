@@ -23,6 +23,9 @@ export interface KvWatchOptions extends LiveOptions {
   /**
    * Resumes an earlier watch of the same prefix after the `version` of its last batch. The first batch is then a
    * snapshot only if the changes since that version are no longer known.
+   *
+   * A watch also begins with a snapshot after the cluster was restored from a backup. If your keys rarely change, save
+   * the versions from `onProgress` too, because the last batch's version can be too old.
    */
   readonly after?: number | undefined;
   /**

@@ -82,6 +82,17 @@ let returnedIn: (locks: LockClient, name: string) => Promise<void>;
  * client keep their order. `requestAll` neither passes other requests nor is passed by them. Use it to take several
  * locks: issuing separate requests without awaiting each one can deadlock, even if every task uses the same order.
  *
+ * If the cluster is down for longer than `sessionTtlMs`, every holder treats its locks as lost. When the cluster
+ * returns, it waits another `sessionTtlMs` for the old sessions before it passes their locks on. A failover restarts
+ * that wait.
+ *
+ * This client is stricter than a browser in two ways. An unknown option rejects with `InvalidOptions`, so that a
+ * misspelt `ifAvailable` does not wait. A name that is an array, a plain object, a promise or `undefined` rejects with
+ * a `TypeError`.
+ *
+ * You can pass this client to a library that expects `navigator.locks`, but such a library may ignore a lost lock. For
+ * example, `broadcast-channel` keeps acting as the leader after it has lost its lock. Use `elect` to choose a leader.
+ *
  * @example
  * ```ts
  * await locks.request("invoice/42", async (lock) => {
@@ -349,6 +360,8 @@ export class LockClient {
   /**
    * Takes a lock from the holders that have these fencing tokens, and from no other. The next waiter gets it once it is
    * free. Resolves with the tokens of the holders that lost it. Needs the `admin` right.
+   *
+   * This call does not give you the lock. Shared holders whose tokens are not listed keep it.
    *
    * @example
    * ```ts

@@ -44,6 +44,8 @@ export interface LockClientOptions {
  *
  * If the process exits or freezes while a lock is cached, other clients wait until its session expires. Call `close()`
  * first, or set `cache: false`. A shared lock is cached only while a single client uses it.
+ *
+ * While other clients wait, the caching client may get the lock several times in a row.
  */
 export interface CacheOptions {
   /** The maximum number of cached locks. When the cache is full, the longest-idle lock is returned. Default 1024. */

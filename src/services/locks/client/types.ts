@@ -21,10 +21,14 @@ export interface LockOptions {
   /**
    * Takes the lock from its holders, ahead of all waiters. On a secured cluster this needs the `admin` right. The
    * previous holder's `lock.signal` aborts only after this request has the lock, so only fencing tokens protect against
-   * its late writes. Default `false`.
+   * its late writes. To remove only a holder that you have looked at, call `locks.steal` with its token. Default
+   * `false`.
    *
-   * If another client has cached the lock, the cluster asks that client first. If it does not answer within a second,
-   * it loses the lock anyway, and may keep taking the lock from its cache until it is notified or its session expires.
+   * If another client has cached the lock, the cluster first asks that client to return it. The cluster waits for one
+   * second, or for half of `timeoutMs` if that is less, and then takes the lock anyway. The caching client may keep
+   * taking the lock from its cache until it is notified or its session expires.
+   *
+   * If this client holds the lock itself, that holder's `release` waits for the steal.
    */
   readonly steal?: boolean;
   /** Cancels the wait: the promise rejects with the signal's reason. Has no effect once the lock is held. */
@@ -46,8 +50,15 @@ export interface LockOptions {
   /**
    * If the session expires while it holds the lock, the lock stays unavailable for this many milliseconds (at most
    * 60,000), so that writes in flight can finish or fail. Only for exclusive requests. A steal ignores the delay. A
-   * lock with a delay is never cached. A graceful stop applies the delay too, if the callback throws after its signal
-   * has aborted or outlasts the grace period. So does `maxHoldMs`. Default 0.
+   * lock with a delay is never cached. Default 0.
+   *
+   * The delay also applies when `maxHoldMs` is over. It then ends early if the callback returns or the holder calls
+   * `release`. It does not end early if the callback throws, because an aborted write may still arrive. Leaving the
+   * block of an `await using` does not end it either, so call `release` inside the block.
+   *
+   * In a graceful shutdown, the delay applies if a callback throws after its signal has aborted, or outlasts the grace
+   * period. A shutdown releases a lock from `acquire` or `acquireAll` without a delay. Use `request` if the delay must
+   * outlast your process.
    */
   readonly lockDelayMs?: number;
   /**

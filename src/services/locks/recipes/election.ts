@@ -78,6 +78,16 @@ const WARN_AFTER_MS = 10_000;
  * Campaigns from its creation until it is closed, and again after each lost term. Iterate over it to receive each term.
  * Losing leadership never causes a rejection or an exception.
  *
+ * An outage of two thirds of `sessionTtlMs` can end a term, because a third may already have passed since the last
+ * heartbeat.
+ *
+ * If another client steals the election's lock, the leader's writes can fail with `Fenced` before its signal aborts.
+ * When you catch `Fenced`, call `resign` on the leadership and continue the loop.
+ *
+ * If the loop's body hangs, or throws without closing the election, this process still leads and no instance works. The
+ * election logs a warning after 10 s if the process is elected again while an old body runs, or if it waits behind an
+ * election of its own that it has not closed.
+ *
  * @example
  * ```ts
  * await using election = locks.elect("scheduler");

@@ -304,6 +304,13 @@ export class RedlockLock {
  * its locks last until its session expires (`sessionTtlMs`), whatever their duration. `using` holds its locks while the
  * routine runs, and loses them only to session expiry or a steal.
  *
+ * Unlike redlock, this module has no default export, and its `Lock` is called `RedlockLock`. `Redlock` has `on`, `once`
+ * and `off`, but is not an `EventEmitter`. It lacks `settings`, `clients` and `scripts`, and redlock 4's `disposer`,
+ * `acquireWithOptions` and error messages. A lock lacks `attempts` and `redlock`, and has the fencing `tokens` in place
+ * of `value`.
+ *
+ * A released lock never stays in the lock cache.
+ *
  * @example
  * ```ts
  * const redlock = new Redlock(app.locks);
@@ -444,6 +451,9 @@ export class Redlock {
    * Runs the routine while holding all resources, and resolves with its result. If they are lost, the signal aborts but
    * the routine is still awaited, so it should watch the signal.
    *
+   * The routine may block the event loop for up to half of `sessionTtlMs`. If one resource is stolen, the others stay
+   * held until the routine ends.
+   *
    * @throws what the routine throws, and the errors of `acquire`
    * @throws {ExecutionError} if the resources were lost before the routine finished
    */
@@ -499,7 +509,11 @@ export class Redlock {
     return result;
   }
 
-  /** Closes the lock client. A routine of `using` keeps its locks until it ends, and the other locks are lost. */
+  /**
+   * Closes the lock client. A routine of `using` keeps its locks until it ends, and the other locks are lost.
+   *
+   * If you passed `app.locks` to the constructor, call `app.close()` instead.
+   */
   quit(callback?: RedlockCallback<void>): Promise<void> {
     return withCallback(this.#locks.close(), callback);
   }

@@ -17,11 +17,21 @@ import { FlightClient, type FlightOutcome, type FlightRun, type FlightSpec, flig
 
 /** Options of `singleFlight`. Times are milliseconds. */
 export interface SingleFlightOptions {
-  /** How long later callers get the result, at most 366 days. With 0, only the callers that waited for it get it. */
+  /**
+   * How long later callers get the result, at most 366 days. With 0, only the callers that waited for it get it.
+   *
+   * The time keeps running while the cluster is down, as the TTL of a key does.
+   */
   readonly ttlMs: number;
   /**
-   * Whether the next caller runs its function if the runner throws or dies. With `false` this call rejects instead, and
-   * if this call is the runner, so do all that wait for it. Default `true`.
+   * Whether a waiting caller runs its own function after the running caller has thrown or died. Default `true`.
+   *
+   * With `false`, this call rejects with `FlightFailed` instead of taking over. If this call's own function fails, all
+   * callers that wait for it reject too. The error's `data.failure` has the first 200 characters of what the function
+   * threw.
+   *
+   * With `false`, a call that loses its session while it waits rejects with `SessionExpired`. Otherwise it keeps
+   * waiting.
    */
   readonly retry?: boolean;
   /** Ends the wait. Has no effect once this call's function runs. */
