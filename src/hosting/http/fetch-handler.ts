@@ -25,6 +25,7 @@ function plainRequest(request: Request): HttpRequest {
     get isAborted() {
       return request.signal.aborted;
     },
+    // Deno warns of reading this signal, but nothing else shows that a waiting caller has disconnected.
     get signal() {
       return request.signal;
     },
