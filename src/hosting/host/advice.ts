@@ -98,7 +98,7 @@ function modifiedAt(url: string): number | undefined {
   return unlessThrown(() => statSync(fileURLToPath(url)).mtimeMs);
 }
 
-function sayOnce(topic: Topic, observer: Observer, text: string, guide: string = "frameworks.md"): void {
+function sayOnce(topic: Topic, observer: Observer, text: string, guide: string = "application.md"): void {
   const { said } = processState();
   if (said.has(topic)) return;
   said.add(topic);
