@@ -67,7 +67,12 @@ export interface TestOptions<Machines extends readonly AnyMachine[] = readonly A
   readonly replay?: boolean | undefined;
 }
 
-/** The handle of `open`, with control over time. By default, `close` gives jobs and lock callbacks no grace. */
+/**
+ * The handle of `open`, with control over time. By default, `close` gives jobs and lock callbacks no grace.
+ *
+ * A `timeoutMs` of a lock request or of `jobs.result` ends after that much real time, or as soon as you `advance` by
+ * that much. Under fake timers, the real timeout may never fire, so use `advance`.
+ */
 export interface TestApp<
   Queues extends object = UntypedQueues,
   Returns extends object = Record<never, never>,

@@ -46,6 +46,10 @@ export function command<State, Input, Parsed, Output>(
  * The optional third argument declares the `names` that the command touches, for access control, and whether it
  * `grows` the state. Declare `grows: false` on commands that delete, so that they still work at the quota.
  *
+ * A result that is larger than `maxBodyBytes` fails the call, as if the handler had thrown; `encodedLength(value)`
+ * measures it. The text of an unexpected exception may quote other users' data, so only a caller with every right gets
+ * that text.
+ *
  * @example
  * ```ts
  * add: command(v.object({ sku: v.string(), by: v.number() }), (state, { sku, by }) => {

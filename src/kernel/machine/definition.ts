@@ -20,6 +20,16 @@ export type Synchronous<Value> =
 /**
  * A synchronous Standard Schema (https://standardschema.dev), as valibot, zod and arktype make them, with the type that
  * it accepts and the type that it produces.
+ *
+ * The client checks a call's input before sending it, and every node checks it again. So the schema is part of the
+ * machine: if an upgrade of the library changes which input is accepted, raise the machine's version.
+ *
+ * An asynchronous check or transform makes the call reject with `InvalidInput`, even if the input is valid. These
+ * asynchronous forms go unnoticed, and let invalid input pass:
+ *
+ * - in arktype, an asynchronous `narrow`, or an asynchronous morph that is nested;
+ * - in valibot, an asynchronous `v.rawCheck` or `v.rawTransform`;
+ * - in valibot's `v.forward`, a function that returns a promise without being declared `async`.
  */
 export interface Schema<Input = unknown, Parsed = Input> {
   /** The interface that these libraries share. */
@@ -68,12 +78,21 @@ export interface StepContext {
 
 /** The context of a client's command. */
 export interface CommandContext extends StepContext {
-  /** The session that sent the command. */
+  /**
+   * The session that sent the command.
+   *
+   * After a client has lost its session, its next command opens a new one, which holds none of the old session's
+   * resources. So let the client save `client.session` when it takes a resource, and pass that as the option `session`
+   * to each command that needs the resource.
+   */
   readonly session: SessionId;
   /**
    * The subject of the caller's verified credential, or the `subject` that a caller with every right has passed. It is
    * the same on every replica. It is `undefined` for a caller without a credential, and for a handle of `open` that
    * has the secret or the directory. A copy such as `{ ...ctx }` lacks it.
+   *
+   * The subject is stored in the log, so a replay gets the same one. A command from `job.call` has the worker's
+   * subject, unless the call passes `subject`. On a node without a secret, credentials give no subject.
    */
   readonly subject?: string | undefined;
 }
@@ -81,13 +100,22 @@ export interface CommandContext extends StepContext {
 /**
  * What the context of a command or tick has besides. It is a type of its own, so that a test's context may omit it. To
  * have queues and data checked, annotate the parameter: `ctx: CommandContext & JobAdder<Queues>`.
+ *
+ * In a tick, write `StepContext & JobAdder<Queues>`. If you give `open` the types of your queues, TypeScript stops
+ * inferring your machines, so give them too: `open<Queues, Returns, [typeof club]>(…)`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: only `any` lets the plain context fit every annotation
 export interface JobAdder<Queues extends object = any> {
   /**
    * Adds a job if, and only if, this command or tick succeeds. The definition must list the queue in `queues`. The
    * options are those of `jobs.add`.
-   * @throws {MachineError} if the job exceeds a limit
+   *
+   * A tick gets none of the errors below. Instead, the cluster delays the tick while the machine's queues are full.
+   * Once the tick runs, it can add jobs even beyond the quota, so add at most 10,000 in one call. If more remain, leave
+   * the deadline as it is, and the cluster calls `tick` again at once.
+   * @throws {MachineError} in a command: `TooManyJobs` if the command's jobs are too many or too large; `QueueFull` if
+   * the queue was at its `maxWaiting` when the command began; `BacklogFull` if the command has `grows: false` and the
+   * machine's queues hold too many unfinished jobs
    */
   addJob<Queue extends keyof Queues & string>(
     queue: Queue,
@@ -156,6 +184,12 @@ export interface QueryDeclaration<Parsed> {
   /**
    * The names that the call touches, which are checked against the caller's credential. With an empty list, any
    * authenticated client may make a query, and any client that may write some name of the machine a command.
+   *
+   * Use `names: () => []` for a call that touches only the data of `ctx.subject`, or for a query that filters a listing
+   * with `ctx.mayRead`.
+   *
+   * If this function throws, or returns an invalid name, only an `admin` may make the call. Other callers get a
+   * `Forbidden` that names the mistake, and the node logs the error.
    * @default the whole machine
    */
   readonly names?: (input: Parsed) => readonly Touched[];
@@ -265,7 +299,24 @@ export type Indexes<State> = {
 
 /** The parts of a machine other than its name, version and calls. */
 export interface MachineParts<State, Notice, Previous> {
-  /** Returns the empty state, which must be an object and the same on every replica. */
+  /**
+   * Returns the empty state, which must be an object and the same on every replica.
+   *
+   * A `Table` must be a top-level field of the state. It cannot be the whole state, or lie inside a row or another
+   * object.
+   *
+   * A state without tables may hold one object in several places, and keeps that shape across a restart. Its handlers
+   * get proxies of its objects, arrays, maps and sets, and copies of its dates and bytes. `structuredClone`,
+   * `JSON.stringify` and `console.log` accept the proxies, which differ from the originals in these ways:
+   *
+   * - An object that a command stores is copied when the command ends. Changing that object later does not change the
+   *   state, and changing a proxy later throws.
+   * - `Object.freeze` of a part of the state lasts only until the handler returns. Immer freezes, and so reads,
+   *   everything that it returns. Call its `setAutoFreeze(false)` if that is large.
+   * - Reading a `Uint8Array` copies it, so keep bulky data in small pieces.
+   * - A changed `Map`, `Set` or `Date` keeps its identity, so do not use it as the key of a cache.
+   * - `v8.serialize` refuses a proxy. Pass it a `structuredClone`.
+   */
   readonly init: () => State;
   /**
    * The indexes of the state's tables, as in `{ lots: { bySeller } }`, which `lots.by(bySeller, parts)` reads. Every
@@ -283,16 +334,20 @@ export interface MachineParts<State, Notice, Previous> {
    * @default none
    */
   readonly notices?: (state: State, session: SessionId) => readonly Notice[];
-  /** Called when a session is closed or expires. Release what it holds here. */
+  /** Called when a session is closed or expires. Release what it holds here. If it throws, its changes are undone. */
   readonly sessionEnded?: (state: State, session: SessionId, ctx: SessionEndContext) => void;
   /**
    * Returns the replicated time at which `tick` is due, or `undefined`. That is a time of `ctx.now`; for a date, use
    * `calendarDeadline`. It is called after every step and must be fast.
+   *
+   * Compute the time from the state alone. A time from `Date.now()` would never be reached, so the node warns of one.
    */
   readonly deadline?: ((state: State) => number | undefined) | undefined;
   /**
    * Gives the handlers `ctx.date`. Until the nodes have first agreed on the date, calls reject with `CalendarNotReady`.
    * Changing this needs a new machine version.
+   *
+   * Keep the nodes' wall clocks within 2 s of each other. Otherwise the date may drift, and `viewstamp status` warns.
    * @default false
    */
   readonly calendar?: boolean;
@@ -309,6 +364,15 @@ export interface MachineParts<State, Notice, Previous> {
   /**
    * Called when the deadline is reached. It must advance or clear the deadline, or it is called again at once. If it
    * throws, it is retried with a back-off of up to 30 s, and `status` reports a problem.
+   *
+   * A deadline for which `tick` always throws blocks all later deadlines.
+   *
+   * No command of the machine, and no `sessionEnded`, runs between a deadline and its tick. There are three exceptions,
+   * which keep commands from waiting for a backlog:
+   *
+   * - The last `tick` threw, or left the deadline in the past because it does its work in parts.
+   * - The tick is waiting because the machine's `queues` are full.
+   * - A command of the same millisecond set a deadline that had already passed.
    */
   readonly tick?: (state: State, ctx: StepContext) => void;
   /**
@@ -342,6 +406,10 @@ export interface MachineParts<State, Notice, Previous> {
    *
    * If this function throws or yields a value that cannot be encoded, the replicas keep running and their logs keep
    * growing. `status` reports that.
+   *
+   * Replicas compare the replies of a machine with this function, but not its writes. A subclass of `VersionedMap` is
+   * not undone. Many small objects lengthen the garbage collector's pauses, so store bulky data as bytes, and prefer
+   * `VersionedMap` to a large `Map`, which copies itself whenever it grows.
    * @default the state itself, which then consists of plain objects, arrays, Map, Set, Uint8Array, Date and primitives
    */
   readonly snapshot?: (state: State) => Iterator<unknown>;
@@ -364,12 +432,27 @@ export interface MachineParts<State, Notice, Previous> {
    * If it throws, the cluster stays at the previous version with its state unchanged, and each replica's observer
    * receives the error. Fix it under the same version number and restart the nodes one by one. A replica that starts
    * from a snapshot also runs it on a copy of its state, and takes part in no upgrade if that fails.
+   *
+   * The result must have every table that this version's `init` creates, or the cluster stays at the previous version.
+   * Rewriting a table blocks each node twice, first for a trial and then for the upgrade. If `migrate` writes to a
+   * table that has indexes, it runs a third time, and calls wait while the nodes index the new rows. To avoid these
+   * pauses, convert the rows afterwards, with a command that handles one page in each call.
    */
   readonly migrate?: (state: Previous) => State;
   /**
    * Turns off checks of this version. Without `clock` or `randomness`, handlers get the host's `Date` or `Math.random`.
    * Without `rows`, a row may be changed and not stored. Changing these three needs a new version. The others are
    * warnings: of `fields` of `init` that the state lacks, and of a `state` that is not plain data.
+   *
+   * The newest version's `fields` and `state` also apply to the `previous` versions. An unknown name is ignored, with a
+   * warning.
+   *
+   * `notices`, `gauges`, `changedNames`, `snapshot` and `restore` always get the host's clock and random numbers. So
+   * does code that has saved the `Date` class or `Temporal.Now` outside the handler.
+   *
+   * After a command's first 2 MiB of rows, the `rows` check hands out proxies, which `v8.serialize` refuses. The check
+   * can then miss a change to bytes that the command keeps in a variable while it handles another megabyte of rows. So
+   * in a long loop, change bytes through their row, as in `row.bytes[0] = 1`.
    * @default every check is on
    */
   readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields" | "state"]?: boolean };

@@ -45,6 +45,10 @@ export type KeyPrefix<Parts> = Parts extends readonly unknown[]
 /**
  * Gives the parts under which an index lists a row, or `undefined` to leave the row out. It must depend on the row
  * alone.
+ *
+ * Inside the function, reading the clock or calling `Math.random()` throws. For a `Date` in a row, return its
+ * `getTime()`. If the function throws or returns anything else, `set` throws a `TypeError` and stores nothing. Write
+ * the result `as const`, and the compiler checks the parts that you pass to `by`.
  */
 export type IndexOf<Row, Parts = readonly (string | number | bigint)[]> =
   ((row: Row) => Parts | undefined) | ((row: ReadonlyRow<Row>) => Parts | undefined);
@@ -83,6 +87,8 @@ const INDEXES: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.index
  * A row is plain data. `set` stores a copy and `get` returns one, so change a row by calling `set`. A command that
  * changes a row and does not store it fails. The keys of a table are all strings, all numbers, all bigints, or
  * all arrays of these, which are ordered part by part.
+ *
+ * A handler cannot return a table. To return its rows, write `[...table.values()]`.
  *
  * @example
  * ```ts
@@ -140,7 +146,11 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   }
 
   /**
-   * Stores a copy of the row.
+   * Stores a copy of the row. Of a getter, the copy has only the current value.
+   *
+   * A `Buffer`, an object without a prototype and an array's empty slots are stored as they are. A call's result
+   * carries them as a `Uint8Array`, an ordinary object and `undefined`. Empty slots are limited, so use a `Map` for ids
+   * that may be far apart.
    * @throws {ViewstampError} `InvalidInput` if the row is not plain data
    * @throws {TypeError} for an invalid key, if the function of an index fails, and in a query
    */

@@ -56,7 +56,18 @@ export interface SnapshotInfo {
   readonly chunks: number;
 }
 
-/** The state that results from replaying all stored records. */
+/**
+ * The state that results from applying all stored records in order. An empty storage has no `entries`, a `base` of `{
+ * vid: 0, seqno: 0 }`, and `undefined` in all other fields. Each kind of record changes the state like this:
+ *
+ * - `identity`, `machines` and `level` replace the field of that name with the record, without its `kind`.
+ * - `view` replaces `view`, and clears `promised` and `accepted`. It also clears a `level` with a lower `vid`.
+ * - `promised` raises `promised` to its ballot. Ballots compare by `round`, and then by `node`.
+ * - `accepted` replaces `accepted`, and raises `promised` to its ballot.
+ * - `append` adds its entries to the log, and `truncate` drops the entries after its `seqno`.
+ * - `base` sets `base`, and drops the entries through `at`. If the log does not contain `at`, it drops all entries. The
+ *   log contains `at` if an entry or the old `base` has the same `vid` and `seqno`.
+ */
 export interface DurableState {
   /** `undefined` for an empty storage, in which case the node creates a new incarnation. */
   readonly identity: { readonly incarnation: Incarnation; readonly clusterId: ClusterId | undefined } | undefined;
@@ -86,7 +97,10 @@ export interface DurableState {
   readonly result?: RecordedResult | undefined;
 }
 
-/** Writes one snapshot, chunk by chunk. The previous snapshot stays until `commit` has completed. */
+/**
+ * Writes one snapshot, chunk by chunk. The previous snapshot stays until `commit` has completed. A storage must forget
+ * a snapshot that was aborted or never committed.
+ */
 export interface SnapshotWriter {
   /** Appends a chunk. The caller waits for `done` before it writes the next one. */
   write(chunk: Uint8Array, done: Done): void;
@@ -97,13 +111,21 @@ export interface SnapshotWriter {
 }
 
 /**
- * Where a node stores its data: `fileStorage(dir)`, `memoryStorage()`, or your own implementation of these rules.
+ * Where a node stores its data: `fileStorage(dir)`, `memoryStorage()`, or your own implementation. A storage keeps one
+ * stream of records and the newest snapshot. Check yours with `storageTests` of `viewstamp/conformance`.
  *
- * - A node writes one stream of records. A crash must leave a prefix of the stream that includes every record for
- *   which `done` was called.
- * - A callback never runs before the call that it belongs to has returned.
- * - After a failed write, every later call fails. A failed fsync is never retried. The one exception is a snapshot
- *   that fails for lack of space, which affects no other call.
+ * - A crash or power loss may lose only the end of the stream, and no record for which `done` was called.
+ * - Each callback runs once, and never before the call that it belongs to has returned.
+ * - After a failed write, every later call fails, and the node stops. Never retry a failed fsync. The one exception is
+ *   a snapshot that fails for lack of space, which affects no other call.
+ * - Keep every field of a record or entry, even one that you do not know. Byte arrays must come back as byte arrays,
+ *   and `undefined` must not become `null`. `serialize` of `node:v8` does that, but JSON does not.
+ * - A log has many thousands of entries, and an entry can take `maxBodyBytes` or more. A snapshot's chunks can take 64
+ *   KiB or more, and are read in any order. Times and log indexes need more than 32 bits.
+ * - Delete what a record drops or replaces, or the data grows without bound.
+ *
+ * Commands that read a data directory, such as `viewstamp recover` and `viewstamp log`, work only with `fileStorage`.
+ * So does the warning that an edited handler writes different rows after a restart.
  */
 export interface Storage {
   /** The location of the data, such as a directory. It is shown in warnings. */
@@ -111,6 +133,11 @@ export interface Storage {
   /**
    * Locks the data, then replays and checks it. Called once, before any other method. The storage calls `failed` if it
    * later finds, outside of a write, that another process has taken over the data.
+   *
+   * While another storage holds the lock, `open` fails with a `ViewstampError` whose code is `DataInUse`.
+   *
+   * A node can crash between receiving a snapshot and writing its `base` record. So if the log does not contain the
+   * snapshot's `at`, `open` must store the missing `base` record itself.
    */
   open(
     done: (error: Error | undefined, state: DurableState | undefined) => void,
@@ -120,6 +147,9 @@ export interface Storage {
    * Whether it is certain that no other process has taken over the data. The node asks before it sends messages. After
    * `false` it holds them back, and the storage calls the newest `resume` when it is worth asking again. Only a storage
    * whose lock can expire needs this method.
+   *
+   * For example, a storage in a database can lose its lock when its connection breaks. Without this method, a node that
+   * was replaced could go on answering reads.
    */
   mayAnswer?(resume: () => void): boolean;
   /** Appends records. Calls `done` once they and all earlier records are durable, in the order of the calls. */
@@ -129,11 +159,17 @@ export interface Storage {
    * process, and with `sync` a power loss. `done` is skipped if a later call overtakes this one, and an error affects
    * no other call. Without this method a node cannot check its replay against its own earlier results, and each restart
    * begins the wait of `upgradeAfterMs` again.
+   *
+   * A node without this method that restarts daily may therefore never switch to a new release's features. Set
+   * `upgradeAfterMs: 0` once you no longer need to roll back.
    */
   recordResult?(record: RecordedResult, sync: boolean, done: Done): void;
   /** Starts a snapshot of the state at `at`. Only one snapshot is written at a time. */
   writeSnapshot(at: Viewstamp): SnapshotWriter;
-  /** Reads one chunk of the newest snapshot. Fails if the snapshot at `at` is no longer the newest. */
+  /**
+   * Reads one chunk of the newest snapshot. Fails if the chunk is missing, or if the snapshot at `at` is no longer the
+   * newest. Such a failure affects no other call.
+   */
   readSnapshotChunk(
     at: Viewstamp,
     index: number,
@@ -144,6 +180,9 @@ export interface Storage {
    * afterwards, and the next `open` of the same data reports `setAside`.
    */
   setAside(reason: string, clusterId: ClusterId | undefined, done: Done): void;
-  /** Waits for pending writes, then releases the lock. */
+  /**
+   * Waits for pending writes, then releases the lock. This method may be called twice. All other calls fail before
+   * `open` and after `close`.
+   */
   close(done: Done): void;
 }

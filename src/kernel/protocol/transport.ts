@@ -7,7 +7,8 @@
 /** Why a connection ended. */
 export interface Closed {
   /**
-   * Whether the dial failed because nothing listens at the address. Nodes use this to detect a killed process quickly.
+   * Whether the dial failed because nothing listens at the address. Set it in no other case, because a node treats a
+   * peer that refuses as dead.
    */
   readonly refused: boolean;
   /**
@@ -27,11 +28,17 @@ export interface Connection {
    * holds frames of other connections, so a transport must not send or transfer `frame.buffer`.
    */
   send(frame: Uint8Array): void;
-  /** Bytes that are queued and not yet handed to the network. A node bounds its queue for a slow reader by it. */
+  /**
+   * The number of bytes that are queued and not yet handed to the network, or 0 once the connection has closed. A node
+   * uses this number to limit what it queues for a slow reader, so it must not always be 0. If your channel has no such
+   * count, count the bytes that the other end has not yet acknowledged.
+   */
   readonly queuedBytes: number;
   /**
    * Ends the connection. Nothing more is received, and `closed` is called once with `reason`, after this call has
    * returned. Queued frames are delivered first, within a bounded time, unless `abrupt` is true.
+   *
+   * This method may be called twice, and from inside a handler or `accept`.
    */
   close(reason: string, abrupt?: boolean): void;
   /**
@@ -50,7 +57,12 @@ export interface Connection {
  * None comes from inside a call of `dial`, `send` or `close`.
  */
 export interface ConnectionHandler {
-  /** How many milliseconds the caller of `dial` wants to wait for `opened`, in place of the transport's default. */
+  /**
+   * How many milliseconds the caller of `dial` wants to wait for `opened`, in place of the transport's default.
+   *
+   * A transport that limits the time of a dial must use this value. A client sets it to keep its place in a busy node's
+   * listen queue.
+   */
   readonly dialTimeoutMs?: number | undefined;
   /** Both ends can send from now on. */
   opened(): void;
@@ -78,7 +90,10 @@ export interface Listener {
   readonly bound?: string | undefined;
   /** Present if the listener serves TLS itself. */
   readonly certificate?: (() => CertificateStatus) | undefined;
-  /** Stops listening and ends every accepted connection. The address is free when the promise resolves. */
+  /**
+   * Stops listening. Resolves once the address is free and every accepted connection has ended. This method may be
+   * called twice.
+   */
   close(): Promise<void>;
 }
 
@@ -119,7 +134,29 @@ export interface ListenOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A way for nodes and clients to reach each other. */
+/**
+ * A way for nodes and clients to reach each other: `webSocket()`, `memory()`, or your own implementation. Start from
+ * `examples/tcp-transport`, and check yours with `transportTests` of `viewstamp/conformance`.
+ *
+ * A connection carries frames, which are byte arrays of at most 1 MiB and may be empty. Each frame must arrive whole,
+ * once and in order. If that becomes impossible, or a frame is too large, end the connection. viewstamp itself does the
+ * handshake, authentication, heartbeats, reconnecting and resending.
+ *
+ * Encryption is the transport's job. The cluster's secret authenticates a connection, but neither hides nor protects
+ * its frames.
+ *
+ * An address is a URL with a scheme of your choice, such as `tcp://10.0.0.1:7001`:
+ *
+ * - It needs a host, so write `unix://localhost/run/a` instead of `unix:///run/a`.
+ * - It may not contain `@`, because addresses appear in errors and in `status`. Give your transport any login directly.
+ * - Avoid a host of only digits, such as `memory://1`. When `cluster` is one string, the digits are taken for a port.
+ *
+ * The dashboard, metrics and probes need HTTP. Pass HTTP requests to the `fetch` in the options of `listen`, or serve
+ * them from your own server with the replica's `fetch`.
+ *
+ * The `viewstamp` command dials only WebSockets. With `--data DIR`, it still reaches a node of `open` on the same host,
+ * but `status --wait` fails, because it has to reach every node.
+ */
 export interface Transport {
   /** Starts a connection to `url`. Never throws: an invalid or unreachable address ends in `closed`. */
   dial(url: string, handler: ConnectionHandler): Connection;

@@ -25,13 +25,31 @@ export interface CloseOptions {
   /**
    * How many milliseconds running jobs, the callbacks of locks and unsent writes get to finish. Default 8000, because
    * Docker kills a process after 10 s.
+   *
+   * In the second half of this time, a job returns to its queue when it reaches its next step, unless its handler holds
+   * a lock. A returned job keeps its attempts, and its place among the jobs with the same `key`.
    */
   readonly graceMs?: number | undefined;
   /**
-   * - `"finish"`, the default: callbacks that have never used `signal` or `assertHeld` finish first. Then the signals
-   *   abort, and calls reject with `Closed`.
+   * What happens to locks whose callbacks are still running, once the jobs have finished.
+   *
+   * - `"finish"`, the default: callbacks that have never used `signal` or `assertHeld` finish first, until 100 ms
+   *   before the grace period ends. Then the signals abort, and calls reject with `Closed`.
    * - `"abort"`, or `true`: the signals abort at once, and calls work until the callbacks have ended.
-   * - `"release"`, or `false`: the locks are released even under running callbacks.
+   * - `"release"`, or `false`: the locks are released even under running callbacks, so two holders can overlap.
+   *
+   * Waiting and new lock requests reject with `Closed`. If the jobs have used up the grace period, callbacks still get
+   * 100 ms. The drain also covers `requestAll`, semaphores, `singleFlight`, `runOnce` and Redlock's `using`. The leader
+   * of an election remains the leader until the body of its loop has ended.
+   *
+   * `"finish"` refuses writes after the abort so that a loop cannot record aborted work as done. Call `assertHeld()`
+   * before each item anyway. A write to another database still succeeds, and a job that has used up the grace period is
+   * aborted a moment before writes are refused.
+   *
+   * If a callback throws after its signal has aborted, its last write may still be on its way. The next holder
+   * therefore waits out the lock's `lockDelayMs`, and `close` waits for that delay if it fits in the grace period. For
+   * an election, the delay applies only if the process exits first, because `for await` does not pass errors to the
+   * election.
    */
   readonly drainLocks?: "finish" | "abort" | "release" | boolean | undefined;
 }
@@ -73,6 +91,21 @@ export interface App<
    * Waits up to `graceMs` for running jobs, the callbacks of locks and the writes in progress, and stops the node if
    * there is one. Jobs that still run are handed back, and a callback that still runs keeps its lock until it ends.
    * Other calls in progress reject with `Closed`. A second call waits for the first.
+   *
+   * The options of the first call apply. Under `exitOnStop`, your code may still call `close` while the server is
+   * stopping. With `"finish"`, a longer `graceMs` then gives only jobs and writes more time.
+   *
+   * `close` gives up its writes when the grace period ends, or when the cluster has not replied for `closeMs`. Time in
+   * which this process's own node is busy does not count towards `closeMs`. If the handle has no session and every
+   * address refuses, it gives up at once. The abandoned calls reject with `Closed`, and a warning counts them.
+   *
+   * If a callback outlasts the grace period, `close` resolves, and a warning names the lock. The session and its
+   * ephemeral keys last until the callback ends, but do not keep the process alive. A callback may itself await
+   * `close`, but should do so before any other `await`. Otherwise the two may wait for each other until the grace
+   * period ends.
+   *
+   * A single node, or a node with your own machine, saves its state before it stops.
+   *
    * @example
    * ```ts
    * process.once("SIGTERM", () => app.close({ graceMs: 20_000 }));

@@ -17,7 +17,11 @@ import type { SimulatedCall } from "./workload/user-calls.ts";
 export interface SimulateOptions {
   /** The number of seeds to run. The run stops at the first failure. Default 100. */
   readonly seeds?: number;
-  /** The first of the consecutive seeds. Default 1. Pass `Date.now()` for different seeds on each run. */
+  /**
+   * The first of the consecutive seeds. Default 1. Pass `Date.now()` for different seeds on each run.
+   *
+   * A seed gives the same run on every runtime, but only with the same options, code and release of viewstamp.
+   */
   readonly firstSeed?: number;
   /** How many nodes, from 1 to 7. Default: chosen by the seed, usually 3. */
   readonly nodes?: number;
@@ -28,6 +32,8 @@ export interface SimulateOptions {
   /**
    * The kinds of faults to inject, from `faultKinds`, or `[]` for none. Some kinds need at least three nodes. Default:
    * each seed chooses its own mix.
+   *
+   * Without this option, some seeds also have faults during bootstrap, and an operator who removes and adds nodes.
    */
   readonly faults?: readonly string[];
   /** Stops the run after the current seed. `simulate` rejects with the signal's reason. */
@@ -40,8 +46,11 @@ export interface SimulateMachineOptions<Of extends AnyMachine, Notes = undefined
   readonly machine: Of;
   /**
    * One round of one client. A client that dies restarts with its next round. An uncaught `Timeout`, `SessionExpired`,
-   * `NoQuorum`, `Busy`, `Overloaded` or `Closed` only ends the round; any other error fails the seed. The workload must
-   * await nothing but the client's calls and `sleep`.
+   * `NoQuorum`, `Busy`, `Overloaded`, `QuotaExceeded`, `CalendarNotReady` or `Closed` only ends the round. Any other
+   * error fails the seed.
+   *
+   * A round may await only `sleep` and the client's calls, which include live queries and watches. It must end within a
+   * simulated hour, and within 20,000 calls and sleeps.
    */
   readonly workload: (round: SimulatedRound<MachineClient<Of>, Notes>) => unknown;
   /**

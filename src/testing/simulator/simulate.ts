@@ -90,6 +90,9 @@ const NEVER_THROWS = "The machine, the workload and the check do not throw.";
  * after the faults end. A client may declare any of the versions but always has the calls of the newest. Until the
  * cluster switches, a round may therefore also end with `WrongMachine`, `UnknownCommand` or `InvalidInput`.
  *
+ * The simulator compares states by their snapshots. If a machine's own `snapshot` leaves out a field, that bug shows
+ * only if the field later changes a reply.
+ *
  * @example
  * ```ts
  * const report = await simulate({
@@ -98,8 +101,8 @@ const NEVER_THROWS = "The machine, the workload and the check do not throw.";
  *   check: ({ state, calls }) => {
  *     const added = calls.flatMap((call) => (call.name === "add" && call.outcome === "done" ? [call.input.by] : []));
  *     const sure = added.reduce((sum, by) => sum + by, 0);
- *     if ((state.get("bolt") ?? 0) < sure)
- *       throw new Error(`${sure} were added, but only ${state.get("bolt")} are in stock`);
+ *     if ((state.counts.get("bolt") ?? 0) < sure)
+ *       throw new Error(`${sure} were added, but only ${state.counts.get("bolt")} are in stock`);
  *   },
  * });
  * if (!report.ok) throw new Error(report.text);
