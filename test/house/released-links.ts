@@ -1,5 +1,5 @@
 // The links that messages print. They lead into the manual that is packed with the code, so move both together.
-// A link that a machine stores, such as the one to `job-versions.md`, can change only with the machine's version.
+// A link that a machine stores, such as the one to `workflows.md`, can change only with the machine's version.
 
 /** An error's `help` ends with its code in lower case. */
 const ERROR_CODES = `
@@ -11,7 +11,7 @@ const ERROR_CODES = `
 /** Each link of a message or an alert rule, with the words by which its page answers that message. */
 export const RELEASED_LINKS: Record<string, readonly string[]> = {
   "docs/guides/application.md": ["reload", "external", "machinesUrl"],
-  "docs/guides/job-versions.md#continue-in-a-new-job": [],
+  "docs/guides/workflows.md#continue-in-a-new-job": ["job.commit"],
   "docs/operations/recovery.md": ["before-edit", "--force --machine"],
   "docs/operations/deploying.md": ["WrongCluster", "members remove", "recover"],
   "docs/operations/security.md": ["viewstamp secret", "--allow-anonymous"],

@@ -139,14 +139,21 @@ test("a cancelled child that stops late is no longer awaited by a parent that wa
   assert.ok(replica.run("retry", JOB), "no child is unfinished, so the job can start afresh");
 });
 
-test("a job that reaches the limit on records is undone", () => {
-  const { replica, write } = charged();
-  const pages = Array.from({ length: 30 }, (_, page) =>
-    write(...Array.from({ length: 1000 }, (_, n) => ({ kind: "step", name: `${page}.${n}` }))),
-  );
-  assert.match(pages[29].stop.error, "continue-in-a-new-job");
-  assert.ok(replica.ask("get", JOB).isUndoing);
-});
+for (const [version, guide] of [
+  [7, "job-versions"],
+  [8, "workflows"],
+] as const)
+  test(`in version ${version} a job that reaches the limit on records is undone, and links to ${guide}.md`, () => {
+    const { replica, write } = charged(new Replica(jobsVersion(version)));
+    const pages = Array.from({ length: 30 }, (_, page) =>
+      write(...Array.from({ length: 1000 }, (_, n) => ({ kind: "step", name: `${page}.${n}` }))),
+    );
+    assert.is(
+      pages[29].stop.error,
+      `the job has reached 30000 records; continue in another job (docs/guides/${guide}.md#continue-in-a-new-job)`,
+    );
+    assert.ok(replica.ask("get", JOB).isUndoing);
+  });
 
 test("in version 5 only a job whose undo has failed keeps its payloads", () => {
   const { replica, job } = charged(new Replica(jobsVersion(5)));

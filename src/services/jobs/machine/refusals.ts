@@ -28,7 +28,7 @@ type Refusal =
   | ({ readonly code: "StepDropped"; readonly name: string } & JobRef)
   | ({ readonly code: "Fenced" | "JobNotFound" | "DataDropped" | "JobOutOfRoom" } & JobRef);
 
-export const CONTINUE_ADVICE = "continue in another job (docs/guides/job-versions.md#continue-in-a-new-job)";
+export const CONTINUE_ADVICE = "continue in another job (docs/guides/workflows.md#continue-in-a-new-job)";
 
 export function refusal({ code, ...data }: Refusal): MachineError {
   return new MachineError(code, data);

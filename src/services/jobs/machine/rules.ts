@@ -135,6 +135,8 @@ const FIRST_VERSIONS = {
   streamsLargeValues: 8,
   /** For a worker from level 6 on, an undo that a deploy has added to a finished step runs at that step's place. */
   undoesByStep: 8,
+  /** The stored error of a job with too many records links to workflows.md, and not to the removed job-versions.md. */
+  linksWorkflows: 8,
 } as const;
 
 export type JobsRules = { readonly version: JobsVersion } & Readonly<Record<keyof typeof FIRST_VERSIONS, boolean>>;

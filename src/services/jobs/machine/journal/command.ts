@@ -39,8 +39,6 @@ import { IN_DOUBT } from "./notes.ts";
 import { checkStreamed, withStreamEnded } from "./streamed.ts";
 import { endCall, endTry, moveStart, noteUndo, startUndo, undoOf } from "./undos.ts";
 
-const TOO_MANY_RECORDS = `the job has reached ${MAX_RECORDS} records; continue in another job (docs/guides/job-versions.md#continue-in-a-new-job)`;
-
 /** Returns no page if that would only repeat the caller's own steps. */
 export function writeJournal(execution: Execution, input: JournalInput, session: SessionId): JournalPage | undefined {
   const { tables, date } = execution;
@@ -93,7 +91,9 @@ export function admitted(execution: Execution, job: Job, { records, waitsForRoom
       undoOf(journal, name)?.state !== "started" && isOutOfQuota(tables, childQueue ?? job.queue, encode(value).length),
   );
   if (!lacksQuota && journal.length + records.length <= MAX_RECORDS) return job;
-  fail(execution, { ...job, error: lacksQuota ? OUT_OF_QUOTA : TOO_MANY_RECORDS });
+  const guide = tables.rules.linksWorkflows ? "workflows" : "job-versions";
+  const tooMany = `the job has reached ${MAX_RECORDS} records; continue in another job (docs/guides/${guide}.md#continue-in-a-new-job)`;
+  fail(execution, { ...job, error: lacksQuota ? OUT_OF_QUOTA : tooMany });
   return tables.job(job.queue, job.id)!;
 }
 
