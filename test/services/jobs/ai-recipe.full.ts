@@ -1,5 +1,5 @@
-// The manual's recipe for the `ai` package, as printed, with its mock model and its client's transport. The latest
-// release is installed into a temporary folder.
+// The agent example's recipe for the `ai` package, as printed, with its mock model and its client's transport. The
+// latest release is installed into a temporary folder.
 import { deepStrictEqual } from "node:assert";
 import { execSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ import { start } from "./cluster.ts";
 import { seedsOf } from "./runs.ts";
 import { gate, type Loose } from "./support.ts";
 
-const page = readFile("docs/guides/workflows.md");
+const page = readFile("examples/agent/README.md");
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-ai-"));
 process.on("exit", () => rmSync(folder, { recursive: true, force: true }));
 writeFileSync(join(folder, "package.json"), '{ "type": "module" }');

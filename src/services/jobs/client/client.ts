@@ -175,7 +175,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Adds a job. Once this resolves the job is never lost: it ends as done, failed or cancelled.
+   * Adds a job. Once this resolves, the job is never lost: it ends as done, failed or cancelled.
+   *
+   * You can make many calls without awaiting each. The client buffers up to 100,000 calls or 64 MiB, and rejects
+   * further calls with `Overloaded`.
    * @example
    * ```ts
    * await app.jobs.add("mail", { to: "ada" }, { id: "welcome/ada", delayMs: 60_000, attempts: 5 });
@@ -200,9 +203,9 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Adds any number of jobs in order, and returns what `add` would for each. If one is invalid, none is added. They are
-   * sent in parts, each with its own `timeoutMs`. If a part fails, the error's `data.added` has the answers for the
-   * parts before it.
+   * Adds any number of jobs in order, and returns for each what `add` would return. If one job is invalid, none is
+   * added. A long list is sent in parts, each with its own `timeoutMs`. If a part fails, the earlier parts stay added,
+   * and the error's `data.added` lists their jobs.
    * @example
    * ```ts
    * await app.jobs.addMany("mail", [{ data: "ada" }, { data: "grace", delayMs: 60_000 }]);
@@ -279,7 +282,8 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Undoes `pause`. Returns false if the queue or the `group` was not paused. A queue and its groups resume apart.
+   * Ends a pause. Returns false if the queue or the `group` was not paused. Resuming a queue does not resume its paused
+   * groups.
    * @example
    * ```ts
    * await app.jobs.resume("mail");
@@ -355,8 +359,11 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Waits for a job's outcome, and resolves to what its handler returned. Without a `timeoutMs` or a `signal` it waits
+   * Waits for a job's outcome, and resolves to what its handler returned. Without a `timeoutMs` or a `signal`, it waits
    * as long as the job takes, also through outages.
+   *
+   * If the handler's result cannot be stored, a job without steps is done, and this call rejects with `InvalidInput`. A
+   * job with steps fails instead, and nothing is undone. Fix the handler, and `retry` continues after the stored steps.
    * @example
    * ```ts
    * const { id } = await app.jobs.add("ping", "https://example.com");
@@ -381,9 +388,16 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Declares a schedule, or changes the one of this name. Every instance may declare it at every start. Each slot gives
-   * one job, provided that the queue has a worker. Without a `timeoutMs` or a `signal` the call waits through an
-   * outage.
+   * Creates a schedule, or changes the schedule of this name, which may move it to another queue. Every instance may
+   * call this at every start. Each slot adds one job with the id `NAME@SLOT`, provided that the queue has a worker.
+   * Without a `timeoutMs` or a `signal`, the call waits through an outage.
+   *
+   * A slot that is already due survives a change of the timing. For example, moving a daily job from 09:00 to 08:00
+   * during downtime loses no day.
+   *
+   * If the nodes' clocks were ahead and you set them back, a schedule still waits for its next slot. To restart it from
+   * the present, delete it and create it again. A slot that has already fired then runs again, unless the queue still
+   * keeps its job.
    * @example
    * ```ts
    * await app.jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
@@ -404,9 +418,17 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Declares a queue's schedules by name, deletes the others that it made, and returns their names. If an entry is
-   * invalid, or another queue has its name, nothing changes. The call is not atomic, and waits through an outage as
-   * `schedule` does.
+   * Creates or updates a queue's schedules by name, and deletes the other schedules that `setSchedules` has made in
+   * that queue. Returns the names of the deleted schedules. If an entry is invalid, or another queue has its name,
+   * nothing changes. The call waits through an outage, as `schedule` does.
+   *
+   * A renamed schedule counts as new, so it does not catch up on the slots that it missed under its old name. Still,
+   * rename a schedule when you move it to another queue. Otherwise the old code's call rejects after a rollback.
+   *
+   * The call is not atomic, so repeat it after a failure. It adds the new names, updates the others, and deletes last.
+   * It rejects partway if a name is taken meanwhile, or belongs to a queue that your credential may not read. If two
+   * calls overlap, the queue gets all the names of one call, and may keep names and settings of the other until the
+   * next call.
    * @example
    * ```ts
    * await app.jobs.setSchedules("digest", { weekly: { cron: "0 8 * * MON", timeZone: "UTC" } });
@@ -471,8 +493,8 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * The whole result of a step or child, or a message that `waitFor` has received. It is `undefined` until the call has
-   * ended well. A done job may drop its results of more than 512 bytes.
+   * Reads the result of a step or child, or a message that `waitFor` has received. It resolves to `undefined` until
+   * that call has succeeded. A done job may drop its results of more than 512 bytes.
    * @example
    * ```ts
    * const draft = await app.jobs.stepResult("mail", "welcome/ada", "draft");
@@ -491,8 +513,11 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Yields a job now and after its changes, and ends once it has yielded the finished job. It may skip a short-lived
-   * state, and leaves out `heldBy` and large `data`.
+   * Yields a job at once and after its changes, also through a failover. The last value is the finished job, with its
+   * result. A short-lived state may be skipped, and `heldBy`, `heldByAncestor` and large `data` are left out.
+   *
+   * If retention has just deleted the job, `watch` yields its outcome without its `data`. If the result is dropped or
+   * removed before it has arrived, the job has `isDropped`.
    * @example
    * ```ts
    * for await (const { state, progress } of app.jobs.watch("mail", "welcome/ada")) console.log(state, progress);
@@ -575,7 +600,8 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * The number of a queue's jobs in each state.
+   * The number of a queue's jobs in each state. A schedule's slot that is due counts as `waiting`, so a script can work
+   * until `waiting` and `running` are both 0.
    * @example
    * ```ts
    * const { waiting, failed } = await app.jobs.counts("mail");
@@ -586,9 +612,14 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Gives a failed or cancelled job a new set of attempts. Returns false for any other job, and for a cancelled job
-   * whose handler is still running. `failedSteps` also runs the steps again whose errors the handler has caught. A job
-   * that was undone starts afresh; if undos are left, only those run.
+   * Gives a failed or cancelled job a new set of attempts. The job continues after its stored steps, and goes behind
+   * the other jobs of its key. With `failedSteps`, the steps whose errors the handler has caught run again too. Returns
+   * false for any other job, and for a cancelled job whose handler is still running.
+   *
+   * If the job or its children have undos left, only those run, and the job ends as failed or cancelled again. If the
+   * job was undone, it starts from the beginning with a new `idempotencyKey`, and its new children take over the ids
+   * and keys of the finished ones. If the job was undone and has an unfinished child, the call returns false: cancel
+   * that child or wait for it.
    * @example
    * ```ts
    * await app.jobs.retry("mail", "welcome/ada");
@@ -605,8 +636,11 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for any other
-   * job, and for one that is being undone. With `undo: false` the job ends at once, and no further undo runs.
+   * Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for a finished
+   * job, and for one that is being undone.
+   *
+   * With `undo: false`, any unfinished job ends at once, and no further undo runs. Its children still undo their own
+   * steps.
    * @example
    * ```ts
    * await app.jobs.cancel("mail", "welcome/ada");
@@ -622,8 +656,9 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Moves the next run of a job, or the next try of its steps, to a date or to `delayMs` from now. Returns false if the
-   * job is missing, running or finished, or is suspended only in sleeps and other waits.
+   * Moves the next run of a job, or the next try of its steps, to a date or to `delayMs` from now. It does not move
+   * sleeps and other waits. Returns false if there is nothing to move, as for a job that is missing, running or
+   * finished.
    * @example
    * ```ts
    * await app.jobs.reschedule("mail", "welcome/ada", { delayMs: 3_600_000 });
@@ -638,22 +673,34 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     return this.#run("reschedule", queue, id, options);
   }
 
-  /** Deletes a finished job, so that its id can be added again. Returns false for any other job. */
+  /**
+   * Deletes a finished job, so that its id can be added again. Returns false for an unfinished job, which keeps
+   * running.
+   */
   remove(queue: QueueName<Queues>, id: string, options?: CallOptions): Promise<boolean> {
     return this.#run("remove", queue, id, options);
   }
 
   /**
-   * Deletes the finished jobs of one state, and returns how many. This frees memory in a cluster that is at its quota.
+   * Deletes the finished jobs of one state, and returns how many. It skips jobs that reach the state during the call.
+   * It works even when the cluster is at its quota, and frees memory there.
    */
   prune(queue: QueueName<Queues>, state: FinishedState, options?: CallOptions): Promise<number> {
     return this.#changeAll("prune", queue, state, options);
   }
 
   /**
-   * Retries the jobs that are failed, or those that are cancelled, and returns how many. It skips jobs whose data was
-   * dropped, and sagas that would repeat a step which was not undone, and warns how many remain. With a `group` or a
-   * `key` it retries only those jobs.
+   * Retries the failed jobs, or the cancelled jobs, and returns how many. With a `group` or a `key`, it retries only
+   * those jobs. It skips jobs that reach the state during the call.
+   *
+   * It also skips the following sagas, and warns how many jobs remain. Check these sagas, and `retry` them one by one:
+   *
+   * - an undone job with a step that is in doubt, or that has finished and has no `undo`, and the ancestors of that
+   *   job. If a step is safe to repeat, give it `undo: () => {}`, so that its job is not skipped;
+   * - an undone job that you have already retried to finish its undos;
+   * - the child of a saga. Retry its parent instead.
+   *
+   * A job whose data was dropped cannot be retried, and is skipped too.
    */
   retryAll(
     queue: QueueName<Queues>,
@@ -663,7 +710,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     return this.#changeAll("retryAll", queue, state, options);
   }
 
-  /** Cancels the jobs of one state, or only those of a `group` or a `key`, and returns how many. */
+  /**
+   * Cancels the jobs of one state, or only those of a `group` or a `key`, and returns how many. It skips jobs that
+   * reach the state during the call, such as a job that one of these cancels has unblocked.
+   */
   cancelAll(
     queue: QueueName<Queues>,
     state: Exclude<JobState, FinishedState>,

@@ -11,9 +11,11 @@ import type { ChildOptions, QueueName, ResultOf } from "./types.ts";
 /** One attempt of a job. It has no methods, so a unit test can build one for a handler. */
 export interface Job<Data = unknown> extends TakenJob<Data> {
   /**
-   * Aborts if the worker's session is lost, before any other worker can get the job. It also aborts at the time limit,
-   * and when the job is cancelled, suspended or handed back. Whatever the handler returns or throws after that is not
-   * the job's outcome. Reading `aborted` checks the clock, as with `lock.signal`.
+   * Aborts when the attempt must stop: at the time limit, when the job is cancelled or suspended, and when a closing
+   * worker hands the job back. It also aborts if the worker's session is lost, before any other worker can get the job.
+   * Whatever the handler returns or throws after the abort is ignored.
+   *
+   * Reading `aborted` checks the clock, so the value is accurate even in a synchronous loop.
    */
   readonly signal: AbortSignal;
   /** The job's group, if any. */
@@ -23,8 +25,13 @@ export interface Job<Data = unknown> extends TakenJob<Data> {
 /** Options of `job.step`. */
 export interface StepOptions {
   /**
-   * How often the step is tried before its last error is thrown into the handler. Uses none of the job's attempts.
-   * Default 1.
+   * How often the step is tried before `job.step` rejects with its last error. These tries use none of the job's
+   * attempts, and the job is suspended between them. The job's next attempt gives the step all its tries again. Default
+   * 1.
+   *
+   * Inside the step, throw `PermanentError` to stop retrying, or `RetryAfter` to choose the next delay. If the last try
+   * throws `RetryAfter`, the whole job is postponed without using an attempt, so the step can poll without end. To give
+   * up instead, catch that error around `job.step` and throw `PermanentError`.
    */
   readonly attempts?: number | undefined;
   /** The delay after the first failed try. It doubles with each further try. Default 1000. */
@@ -35,11 +42,35 @@ export interface StepOptions {
   readonly jitter?: number | undefined;
 }
 
-/** The options with which a step or a child is undone if its job fails or is cancelled. */
+/**
+ * The options with which a step or a child is undone if its job fails its last attempt or is cancelled.
+ *
+ * A job that is being undone is still unfinished: it keeps its key, needs a worker, and stops while its queue is
+ * paused. After a cancel or a time limit, the job first waits up to five minutes for its running steps, so that they do
+ * not take effect after the undos. A step that is still running after that wait is in doubt, and is not undone. So is a
+ * step that threw anything but `PermanentError` or lost its worker, unless a later try returned.
+ *
+ * The job's error names each step that was not undone. It leaves out the steps before the first one with an `undo`,
+ * which count as preparation.
+ *
+ * To collect the undos, a worker replays the handler with `job.isUndoing` set. If that replay does not reach a step, a
+ * try of the step's undo counts as failed. The remaining tries give you time to deploy a fix. In that replay most
+ * unrecorded calls never settle, so a `finally` block runs either before the undos or never. Locks of `app.locks` are
+ * released for you. Release anything else when `job.signal` aborts.
+ */
 export interface UndoOptions<Value = unknown> {
   /**
    * Reverses the call's effect, given its result. The undos of a job run one at a time, newest first, and each at least
-   * once.
+   * once. An undo may throw `PermanentError` or `RetryAfter`, and each failed try goes to `onError`.
+   *
+   * Inside an undo, `job.step`, a wait and `job.commit` reject with `InvalidInput`. A step with an `undo` also rejects
+   * if it is called inside another step, or while the handler holds a lock or a permit.
+   *
+   * Let the step return something small, such as an id. When memory runs out, only a result of up to 256 bytes is sure
+   * to be stored, and a step whose result was not stored cannot be undone.
+   *
+   * Keep an `undo` in your code for as long as you keep its step. An `undo` that a deploy adds to a step applies to a
+   * sleeping job only after that job has woken on the new code.
    */
   readonly undo?: ((result: Value) => unknown) | undefined;
   /** How often `undo` is tried. Default 36, which takes about a day. */
@@ -62,41 +93,57 @@ export type StreamSource<Value> = (context: {
 /** A job with its steps, waits and commit. For `child`, and for a commit with checked types, take a `JobRun`. */
 export interface RunningJob<Data = unknown> extends Job<Data> {
   /**
-   * Publishes a value of up to 1 KiB for `get` and the dashboard. Of values in quick succession, only the last is sent.
+   * Publishes a value of up to 1 KiB for `get`, `watch` and the dashboard. If several calls come in quick succession,
+   * only the last value is sent. The calls that a replay repeats are ignored.
    */
   progress(value: unknown): void;
   /**
-   * Calls `run` and records how it ends, or repeats what an earlier run of the handler has recorded under this name.
-   * `run` is called again only if it was cut short, or if its error has ended the attempt. The call rejects with a copy
-   * of that error; see `errors` of `work`. A replay does not repeat what `run` changes in `job.data` or in a result.
+   * Calls `run`, and stores its result or error in the job's journal. In a replay, the call gives the stored outcome
+   * instead. `run` is called again only if it was interrupted, or if its error has ended the attempt. See `DurableJob`
+   * for the rare cases.
    * @throws {ViewstampError} `Fenced` if the attempt has ended; `InvalidInput` if the name is used twice or the result
    * cannot be stored
    */
   step<Value>(name: string, run: () => Value | PromiseLike<Value>, options?: StepOptions): Promise<Value>;
   /**
-   * Waits for `ms`. Once no step is running the job is suspended, which frees the worker and uses no attempt. In that
-   * run the promise never settles, so no `catch` or `finally` block runs. The handler later starts from the top, and
-   * this call resolves.
+   * Waits for `ms`. As soon as no step is running, the job is suspended, which frees the worker and uses no attempt.
+   * The promise then never settles, so no `catch` or `finally` block runs. When the time is over, the handler starts
+   * again from the top, and this call resolves.
+   *
+   * Inside a step, the call rejects with `InvalidInput`. If the handler holds a lock, the job fails permanently.
+   * Release any other resource when `job.signal` aborts, and call a limiter such as `p-limit` only inside a step.
+   *
+   * Keep the I/O of parallel branches in steps. If another branch awaits a plain `fetch`, the worker may suspend the
+   * job before the response arrives. Whatever that branch does next wakes the job, and the next run gets time to repeat
+   * the `fetch`. But the job can stay asleep until its wait ends if the process crashes during the `fetch`, if a
+   * shutdown interrupts the `fetch` twice, or if the `fetch` takes `job.signal` and lasts over five minutes. And if the
+   * two branches race, a replay can have another winner.
    */
   sleep(name: string, ms: number): Promise<void>;
   /**
-   * Suspends the job like `sleep`, until `jobs.send` has sent it the message. Resolves to its value, or `undefined`
-   * after the timeout.
+   * Suspends the job like `sleep`, until `jobs.send` has sent it the message of this name. Resolves to the message's
+   * value, or to `undefined` after the timeout. A message that arrives before this call is kept for it.
    */
   waitFor<Value = unknown>(
     name: string,
     options?: { readonly timeoutMs?: number | undefined },
   ): Promise<Value | undefined>;
   /**
-   * Ends the job as done and applies the writes and jobs, in one step, once the job's steps have ended.
+   * Applies the writes, adds the jobs and ends this job as done, in one transaction. The call first waits for the job's
+   * running steps.
+   *
+   * If the new jobs do not fit into the quota, the call waits for free quota while the job stays `running`, and the
+   * job's time limit starts again after the wait. The call rejects with `QuotaExceeded` after five minutes, or at once
+   * if only the jobs behind this one could free quota. Unless you catch that error, the handler later runs again.
    * @throws {ViewstampError} `Conflict` if a check fails; `Fenced` if the attempt has ended, or a lock is lost
    */
   commit(request?: Commit & { readonly result?: unknown }): Promise<Committed>;
 }
 
 /**
- * A job with children and a checked commit. `Queues` and `Returns` are those of the client, and `Result` is what this
- * handler returns. It is a type of its own, so that a test which builds a `RunningJob` needs no `child`.
+ * A job with children and a type-checked commit. `Queues` and `Returns` are the type arguments of the client, and
+ * `Result` is what this handler returns. This is a separate type so that a test which builds a `RunningJob` needs no
+ * `child`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: only `any` lets a handler that names just its data fit every client
 export interface JobRun<Data = unknown, Queues extends object = any, Returns extends object = any, Result = any>
@@ -129,21 +176,66 @@ export interface JobRun<Data = unknown, Queues extends object = any, Returns ext
 }
 
 /**
- * What `work` gives a handler. It is a type of its own, so that a test which builds a `JobRun` needs none of its
- * members.
+ * The job that `work` passes to a handler. For a handler that is a separate function, write `DurableJob<Data>`. To
+ * check the types of the jobs that it adds too, pass the two type arguments of `open` as `Queues` and `Returns`, and
+ * the handler's return type as `Result`.
+ *
+ * **Errors of steps.** `step` rejects with a copy of the step's error, in the first run as in every replay. The copy
+ * keeps `name`, `message`, `code`, `cause`, and top-level numbers, booleans and strings of up to 100 characters. Of
+ * nested objects it keeps only `status` and `statusCode`. To keep more, catch the error inside the step and return the
+ * fields that you need. Do not return the whole error of an HTTP client, because it holds the request's credentials.
+ *
+ * **When a failed step runs again.** If the handler catches a step's error and goes on to another step, wait or commit,
+ * later attempts get the stored error, and the step does not run again. The step does run again if the attempt ends
+ * with its error, or with an error that has it as `cause` or among its `errors`. So to go on after failed steps and
+ * retry them later, collect their errors and throw an `AggregateError` at the end.
+ *
+ * A `catch` block must decide the same way in every attempt. If a replay rethrows an error that an earlier run caught
+ * and went on from, the step does not run again. The worker tells `onError` once if an attempt runs no step and only
+ * gets a stored error. To run such steps again, call `jobs.retry` with `failedSteps` after the job has failed or was
+ * cancelled.
+ *
+ * **Attempts that come back.** When a step succeeds after its error has cost the job an attempt, the job gets all its
+ * attempts back, and its backoff starts over. After a lost worker or the job's time limit, any new step has that
+ * effect, at most ten times for one job. `job.attempt` can therefore exceed `attempts`. A job with `attempts: 1` still
+ * gets no second attempt.
+ *
+ * **Steps that the handler does not await.** A job ends only when its steps have ended. If a step throws and nothing
+ * has used its promise, the attempt fails with that error. A step that loses a race keeps running, and its error does
+ * not fail the job. The worker gives such a step its `timeLimitMs`, or else five minutes, and then goes on without it.
+ * A step whose promise nothing has used gets no such limit.
+ *
+ * **Parallel branches.** If a promise that is not a step or a wait wins a `Promise.race`, the job is not suspended
+ * until the losing step has ended. When the worker ends an attempt, as at a cancel, an `async` branch that nothing
+ * awaits yet can reject. The worker suppresses that rejection, except on Bun or with `--unhandled-rejections=strict`,
+ * where it ends the process. A step and its undo run in the `AsyncLocalStorage` context of their `step` call.
+ *
+ * **Steps that change data.** A replay does not repeat what a step has changed in `job.data` or in an earlier result,
+ * such as sorting it in place. The worker notices most such changes, and a replay that lacks one fails the job with
+ * `InvalidInput`, after which the undos run. If the step has only set a field of an object, the replay throws only when
+ * something reads that field. A change that other code makes while a step runs can be mistaken for the step's. Changes
+ * to local variables are not noticed.
+ *
+ * To avoid that failure, let the step change a copy and return the copy. To rescue a job that has failed, let the
+ * handler make the change after the step, and call `jobs.retry`.
  */
 // biome-ignore lint/suspicious/noExplicitAny: as for `JobRun`
 export type DurableJob<Data = unknown, Queues extends object = any, Returns extends object = any, Result = any> = {
   /**
-   * Names this job to other services. It is the same in every attempt and after a restore, and differs between jobs,
-   * clusters and uses of one id. Add the step's name to it. A job that is retried after it was undone gets a new one.
+   * A string that identifies this job to other services, so that they can ignore a repeated request. It is the same in
+   * every attempt, and after a backup is restored. If the job makes several requests, append the step's name. A job
+   * that is retried after it was undone gets a new key.
+   *
+   * No other job has the same key, not even one with the same id in another queue, in another cluster or at a later
+   * time. Do not use `job.id` instead, because a new cluster generates the same ids again.
    */
   readonly idempotencyKey: string;
   /** Whether the handler is being replayed only to declare its undos. */
   readonly isUndoing: boolean;
   /**
    * A step whose tries each have a time limit, and fail with `Timeout` after it. The limit also applies to each try of
-   * `undo`. `signal` aborts at the limit, and with the job's signal.
+   * `undo`. `signal` aborts at the limit, and whenever `job.signal` aborts. If `run` ignores its signal, the step's
+   * next try waits up to five minutes for it to end.
    */
   step<Value>(
     name: string,
@@ -155,8 +247,11 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
       },
   ): Promise<Value>;
   /**
-   * Calls `run` and records how it ends, or repeats what an earlier run of the handler has recorded under this name. If
-   * `run` returns, and the job later fails or is cancelled, `undo` is called with the result.
+   * Calls `run`, and stores its result or error in the job's journal. In a replay, the call gives the stored outcome
+   * instead. If `run` returns, and the job later fails or is cancelled, `undo` is called with the result.
+   *
+   * The result must be plain data within the size limit. Any other result, such as a `Response`, fails the job at once
+   * unless you catch the error. Fix the step, and call `jobs.retry`.
    * @throws {ViewstampError} `Fenced` if the attempt has ended; `InvalidInput` if the name is used twice or the result
    * cannot be stored
    */
@@ -166,8 +261,22 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
     options?: StepOptions & UndoOptions<NoInfer<Value>> & { readonly timeLimitMs?: number | undefined },
   ): Promise<Value>;
   /**
-   * Adds a job once, and waits like `sleep` for its result. If this job fails or is cancelled, `undo` is called for a
-   * child that is done. An unfinished child with an `undo` is cancelled instead, and undoes its own steps.
+   * Adds a job once, and waits like `sleep` for its result. The parent keeps that result even if the child is deleted.
+   * Cancelling the parent cancels its unfinished children.
+   *
+   * If the parent fails or is cancelled, `undo` is called for a child that is done, and the child's own steps are not
+   * undone. An unfinished child with an `undo` is cancelled instead, and undoes its own steps before the parent runs
+   * any undo. The parent's error names a child that could not undo all its steps, or that had begun and has no step
+   * with an `undo`.
+   *
+   * - The worker needs the right to write to the child's queue.
+   * - A child must not have both its parent's queue and its parent's `key`, because the two would wait for each other.
+   * - A running step keeps its job's concurrency slot, so a child that the step awaits may never start in the same
+   *   queue. The worker then tells `onError`, and the child shows `heldByAncestor`.
+   * - `maxWaiting` does not apply to children, but the quota does. A child that waits for free quota does not exist
+   *   yet, so a `send` to it rejects with `JobNotFound`, unless one of the parent's steps sends it.
+   * - A parent with many children gets their results in batches, which can delay a result by a quarter of the time that
+   *   the child took.
    * @throws {ViewstampError} `JobFailed`, `JobCancelled`; `InvalidInput` if the child's `id` is taken
    */
   child<Queue extends QueueName<Queues>>(
@@ -177,9 +286,17 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
     options?: ChildOptions & UndoOptions<ResultOf<Returns, Queue>>,
   ): Promise<ResultOf<Returns, Queue>>;
   /**
-   * A step that runs a command of your machine, or of `kv`, in the log entry that records its reply. So the command
-   * takes effect exactly once, whatever crashes. A refusal is the step's error. The worker's connection sends it, and
-   * needs the command's rights. `ctx.subject` is the worker's, unless a worker with every right passes `subject`.
+   * A step that runs a command of your machine, or of `kv`, and stores its reply in the same transaction. The command
+   * therefore takes effect exactly once. Pass the client's method itself. `deletePrefix` and `forgetFences` do not
+   * work, because they send several commands.
+   *
+   * The worker's connection sends the command, and needs the command's rights as well as the queue's. `ctx.subject` is
+   * the worker's, unless a worker with every right passes `subject`.
+   *
+   * If the command is refused, the refusal is the step's error. If the reply is too large to be stored, the command is
+   * rolled back. A machine that cannot roll back a command refuses the call with `InvalidInput`.
+   *
+   * An `undo` may run more than once, so give a refund an id. Retrying a job that was undone repeats every call.
    * @example
    * ```ts
    * const left = await job.call("charge", app.machines.ledger.charge, { customer, credits: 1 });
@@ -194,8 +311,11 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
       : [input: NoInfer<Input>, options?: StepOptions & Pick<CommandOptions, "subject"> & UndoOptions<NoInfer<Output>>]
   ): Promise<Output>;
   /**
-   * A step that publishes each value of `source` for `jobs.read`, and resolves to them all. A try that fails or is cut
-   * short takes its values back. A value may be as large as a step's result.
+   * A step that publishes each value of `source` for `jobs.read`, and resolves to the list of all values. If a try
+   * fails or is interrupted, its values are withdrawn. A value may be as large as a step's result.
+   *
+   * The first value is sent at once, and later ones every 100 ms. A slow reader does not delay the job. The stream
+   * stays as long as its job, or until the cluster needs the memory.
    * @throws {ViewstampError} what `step` throws
    */
   stream<Value>(
@@ -204,8 +324,22 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
     options?: StepOptions & UndoOptions<NoInfer<Value>[]> & { readonly timeLimitMs?: number | undefined },
   ): Promise<Value[]>;
   /**
-   * Chooses a branch of a handler that has changed. Gives 1 to a job that passed this point before the call existed.
-   * Any other job records `newest`, and gets that number in all its replays.
+   * Chooses a branch of a handler that has changed. Resolves to 1 for a job that passed this point before the call
+   * existed. Any other job stores `newest`, and gets that number in all its replays. Call it outside steps and parallel
+   * branches. For a further change at the same point, add its branch, and raise `newest` in a later deploy.
+   *
+   * A job counts as having passed this point only if its journal has a later call, other than in a `catch` block that
+   * rethrew. So a job that was interrupted in the old branch's first step takes the new branch, unless that step has an
+   * `undo`. To avoid that, first deploy the call with a `newest` of 1.
+   *
+   * If a deploy removes a recorded call without `version`, each replay waits half a second for that call and then skips
+   * it. If the call ran in parallel with others, the wait lasts 30 s. The worker tells `onError` once.
+   *
+   * If a deploy adds a step without `version`, that step does not run in the replay that collects a saga's undos. After
+   * up to 30 s it gives a placeholder, which throws when it is read and counts as true in a condition. The undos then
+   * run, but the job's error names their steps as in doubt. That replay stops at an added wait or child, and at an
+   * added step if the step to undo was the last call of its attempt. Deploy a fix, and retry the jobs whose undos have
+   * run out of tries.
    */
   version(name: string, newest: number): Promise<number>;
 } & JobRun<Data, Queues, Returns, Result>;
@@ -219,25 +353,41 @@ export interface WorkOptions<Data = unknown, Result = any> {
   /** The most handlers that this worker runs at once, up to 1024. Default 1. */
   readonly concurrency?: number | undefined;
   /**
-   * The classes that the copy of a step's error keeps, so that `instanceof` works around `job.step`. The journal stores
-   * a class's name, and no constructor runs. Default: only viewstamp's own.
+   * Your own error classes, so that `instanceof` works on the copy of an error with which `job.step` rejects. No
+   * constructor runs, so the copy has no private fields. Default: only viewstamp's own classes.
    */
   readonly errors?: readonly (abstract new (...args: never[]) => object)[] | undefined;
-  /** The time limit of the jobs that have none of their own. Default: none. */
+  /**
+   * The time limit of the jobs that have none of their own. Default: none.
+   *
+   * A handler that ignores `job.signal` keeps running after the limit. For up to five minutes, the next job or attempt
+   * with the same `key` waits for that handler, and so does the next try of a step that is still running. After that,
+   * the two can overlap. A job without a key does not wait for code outside its steps. Up to 100 such handlers do not
+   * count against the worker's `concurrency`.
+   */
   readonly timeLimitMs?: number | undefined;
   /**
-   * Called with a job and what its handler threw, or why its outcome may not have been recorded. Also called, without a
-   * job, when the cluster refuses the worker, for example for a missing right. The worker keeps trying. Default:
-   * `console.error`.
+   * Called with the error and the job when an attempt fails, or when its outcome may not have been recorded. If a
+   * step's error has ended the attempt, this is the original error and not its copy. Default: `console.error`.
    *
-   * `isLastAttempt` is true if the error ends the job's attempts, or with `isUndoing` the tries of an undo.
+   * `isLastAttempt` is true if the job has no attempt left. With `isUndoing`, it means that an undo has no try left. If
+   * a worker dies during a job's last attempt, the queue's next worker gets a `JobFailed` here, unless the job has been
+   * deleted by then.
+   *
+   * An error that concerns the whole worker, such as a missing right, comes without a job, and the worker keeps trying.
+   * If its code is `WrongCluster`, exit the process.
+   *
+   * If `onError` throws, that is an uncaught exception. But if it was given a job and throws a `TypeError` of its own,
+   * both errors only go to `console.error`. For example, `JSON.stringify(job)` throws a `TypeError`, because
+   * `job.token` is a `bigint`. A rejection is treated in this way only if `onError` is an `async` function.
    */
   readonly onError?:
     | ((error: unknown, job?: Job<Data> & { readonly isLastAttempt?: boolean; readonly isUndoing?: boolean }) => void)
     | undefined;
   /**
-   * Called at most once for a job that this worker has finished, when the cluster has recorded it as done. A crash can
-   * skip the call. The worker does not wait for it, and passes what it throws or rejects with to `onError`.
+   * Called when the cluster has recorded one of this worker's jobs as done. A crash can skip the call, so it comes at
+   * most once for a job. Neither the next job nor `close` waits for it. If it throws or rejects, the job stays done and
+   * the error goes to `onError`.
    */
   readonly onDone?: ((result: Result, job: Job<Data>) => unknown) | undefined;
 }
@@ -250,8 +400,12 @@ export interface JobWorker extends AsyncDisposable {
    */
   close(): Promise<void>;
   /**
-   * Waits at most `graceMs`. Then it aborts the remaining handlers and hands their jobs back, which uses no attempt.
-   * In the second half of that time, it hands a job back at its next step.
+   * Waits at most `graceMs` for the running handlers. Then it aborts the remaining ones and hands their jobs back to
+   * the queue, which uses no attempt. In the second half of that time, it hands a job back when the job reaches its
+   * next step.
+   *
+   * If an aborted handler keeps running, its job may run elsewhere at once. Only a job's `key` stays held, for up to
+   * five minutes or until this worker loses its session.
    */
   close(options: { readonly graceMs?: number | undefined }): Promise<void>;
 }

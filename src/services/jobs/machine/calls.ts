@@ -24,7 +24,11 @@ export interface JobRef {
   readonly id: string;
 }
 
-/** How a job is retried. What a job leaves out follows the present policy of its queue, and else the defaults. */
+/**
+ * How a job is retried. If a job leaves an option out, its queue's option applies, or else the default. A change of the
+ * queue's policy also applies to existing jobs, from their next failure on. A running attempt keeps the limit on
+ * `attempts` with which it began.
+ */
 export interface RetryPolicy {
   /** The job fails after this many attempts. Default 3. */
   readonly attempts?: number | undefined;
@@ -40,9 +44,12 @@ export interface RetryPolicy {
 export interface RunOptions extends RetryPolicy {
   /** The jobs of a queue that have the same key run one at a time, in the order in which they were added. */
   readonly key?: string | undefined;
-  /** A whole number. A job with a higher one starts first, but never before an earlier job of its key. Default 0. */
+  /**
+   * A whole number, which may be negative. A job with a higher one starts first, but never before an earlier job of its
+   * key. When memory is short, jobs that have stored a step start first, whatever their priority. Default 0.
+   */
   readonly priority?: number | undefined;
-  /** Among jobs of the same priority, groups take turns. The jobs without a group take their turns as one. */
+  /** Among jobs of the same priority, groups take turns. The jobs without a group take their turns as one group. */
   readonly group?: string | undefined;
   /** The worker aborts an attempt that takes longer, and reports it as failed. */
   readonly timeLimitMs?: number | undefined;
@@ -50,7 +57,14 @@ export interface RunOptions extends RetryPolicy {
   readonly tags?: readonly string[] | undefined;
 }
 
-/** Merges a series of `add` calls into one job, which gets the data of the last. */
+/**
+ * Merges a series of `add` calls into one job, which gets the data and tags of the last call. The job keeps its place
+ * among the jobs of its `key`.
+ *
+ * New data never waits for the retry of older data. A job in its backoff takes the new data, and gets all its attempts
+ * again. But if that job has stored steps, waits to retry a step, or has other jobs of its `key` behind it, it is
+ * cancelled, and the new data gets a new job. A job is also cancelled if its attempt fails after new data has come.
+ */
 export interface Debounce {
   /** Names the series within its queue. */
   readonly id: string;
@@ -84,16 +98,49 @@ export interface QueueLimits {
   readonly maxBackoffMs?: number | null | undefined;
   /** As in `RetryPolicy`, for the jobs that do not have their own. */
   readonly jitter?: number | null | undefined;
-  /** A job that fails blocks the later jobs of its key, and is retained, until it is retried or removed. */
+  /**
+   * If true, a job that fails its last attempt blocks the later jobs of its key, and retention does not delete it.
+   * `retry` and `retryAll` run the job again in its old place, and `remove` and `prune` let the next job start. If the
+   * job is a child and you retry its saga, the saga's first new child with that key takes its place.
+   *
+   * The option applies to jobs that fail after you set it. Turning it off frees all held keys, and starts the retention
+   * time of their jobs.
+   */
   readonly failedHoldsKey?: boolean | null | undefined;
   /**
-   * Another queue. Each time that a job ends, as done, failed or cancelled, that queue gets one job with an `EndedJob`
-   * as its data. Such jobs ignore `maxWaiting`, and their own end adds none.
+   * The name of another queue. Each time a job ends as done, failed or cancelled, that queue gets one job with an
+   * `EndedJob` as its data. A saga ends after its undos, and a job that you retry ends again. The setting also applies
+   * to existing jobs, and needs the right to write to both queues.
+   *
+   * The new job has no group and no options, so set its retry policy on its queue. It ignores `maxWaiting`, and its own
+   * end adds no job.
+   *
+   * Each unfinished job reserves about 500 bytes of the quota for its end. Without that much free quota, `add`, `retry`
+   * and `configure` reject with `QuotaExceeded`. `retryAll` stops at the first batch that does not fit, so call it
+   * again when those jobs have run.
    */
   readonly onEnd?: string | null | undefined;
   /**
-   * How many finished jobs of each state are kept, and for how long. It applies as further jobs finish. In `configure`,
-   * a missing state stays as it is, and `{}` restores a state's defaults.
+   * For each state, how long finished jobs are kept (`ms`) and how many (`count`). A change applies as further jobs
+   * finish. In `configure`, a missing state keeps its setting, `{}` restores one state's defaults, and `null` restores
+   * those of all states. By default, done and cancelled jobs are kept for a day, and failed jobs for 14 days.
+   *
+   * A `count` deletes the oldest jobs beyond it, which frees their ids. To delete jobs as they finish, set `count: 0`
+   * rather than `ms: 0`. `result` then still works for about a minute, as long as those outcomes fit into 8 MiB. If you
+   * add a new job with the same id meanwhile, `result` waits for the new job.
+   *
+   * Without a `count`, an id that you gave stays taken for the whole time, but two limits apply to done jobs, and
+   * separately to cancelled jobs:
+   *
+   * - If their data, results and steps exceed 16 MiB, or memory runs short, the oldest jobs lose those and get
+   *   `isDropped`. `retry` then rejects with `JobDataDropped`, and so does `result` for a done job. Large values and
+   *   streams do not count towards the 16 MiB.
+   * - Beyond 10,000 jobs, only a hash of each id that you gave stays. `add` finds the id taken, and `result` answers as
+   *   for a dropped job, but `get`, `list` and `counts` do not show the job. `remove` and `prune` free such ids, and a
+   *   new `retention` applies to them at once.
+   *
+   * A failed job keeps all that `retry` needs, unless it failed with `JobOutOfRoom`. When memory is short, it may lose
+   * the text of its errors. A cancelled job with undos left is kept like a failed job.
    */
   readonly retention?:
     | {
@@ -217,8 +264,9 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   /** Why a `blocked` or `waiting` job cannot start. A waiting job without it needs only its turn at a worker. */
   readonly heldBy?: HeldBy;
   /**
-   * The id of a running ancestor that has a concurrency slot which this job needs, while all those slots belong to jobs
-   * with unfinished children. If their steps await those children, none of them can go on.
+   * The id of a running ancestor that may be waiting for this job. It is set if every concurrency slot that this job
+   * could take belongs to that ancestor or to other jobs with unfinished children. This job starts when one of them
+   * ends or is suspended, which never happens if they await their children inside steps.
    */
   readonly heldByAncestor?: string;
   /** The host of the worker that runs it. */
@@ -308,17 +356,22 @@ export interface TimelineEntry {
 export interface StreamEvent<Value = unknown> {
   /** How many of the values so far stay. It is lower than their number if a step has taken values back. */
   readonly keep: number;
-  /** The step that has written `values`, if there are any. */
+  /** The step that has written `values`, if there are any. The events of parallel steps are interleaved. */
   readonly step?: string;
   /** The values that follow the kept ones. */
   readonly values: readonly Value[];
-  /** A reader that has applied this event resumes with this as its `after`. */
+  /**
+   * To resume reading after this event, pass this as `after`. It stays valid through failovers, `retry` and a restore.
+   */
   readonly position: string;
   /** How the job has ended. Only the last event has it. */
   readonly end?: FinishedState;
 }
 
-/** Selects the jobs of one group, of one key, or of both. */
+/**
+ * Selects the jobs of one group, of one key, or of both. The search takes longer in a long queue. A field that is
+ * present but `undefined` is refused, so that an unknown tenant does not select every job.
+ */
 export interface JobFilter {
   /** Only the jobs of this group. */
   readonly group?: string | undefined;
@@ -340,7 +393,10 @@ export interface ListOptions extends JobFilter {
   readonly search?: string | undefined;
   /** Only jobs that have all of these tags. */
   readonly tags?: readonly string[] | undefined;
-  /** Only jobs that are suspended in a `waitFor` whose name begins with this text. */
+  /**
+   * Only jobs that are suspended in a `waitFor` whose name begins with this text. A job is not found while one of its
+   * steps runs, or by a wait that has lost a race.
+   */
   readonly awaits?: string | undefined;
 }
 
@@ -425,9 +481,21 @@ export interface NamePage<Item> {
 
 /** When the slots of a schedule are. It has either `cron` or `everyMs`. */
 export interface Timing {
-  /** A cron expression of five fields, or of six with the seconds first. */
+  /**
+   * A cron expression of five fields, or of six with the seconds first.
+   *
+   * An expression that other tools would read differently is refused, and the error says what to write. That applies to
+   * AWS's year at the end, and to a day of the month together with a weekday. For the first Monday of a month, write
+   * `0 9 * * MON#1`. For Friday the 13th, write `0 9 13 * +FRI`.
+   */
   readonly cron?: string | undefined;
-  /** The IANA time zone of `cron`. Default `"UTC"`. */
+  /**
+   * The IANA time zone of `cron`, such as `"Europe/London"`. An ambiguous abbreviation such as `"BST"` is refused.
+   * Default `"UTC"`. If you omit it on a host that is not on UTC, you get a warning.
+   *
+   * Each worker uses the time zone data of its own runtime. While old and new runtimes disagree, a schedule that fires
+   * every two hours or more often may add an extra job.
+   */
   readonly timeZone?: string | undefined;
   /** The slots are the multiples of this many milliseconds since the epoch. At least 100. */
   readonly everyMs?: number | undefined;
@@ -440,8 +508,10 @@ export interface ScheduleSpec extends Timing, RunOptions {
   /** The data of each job. */
   readonly data?: unknown;
   /**
-   * After a gap without a worker or a cluster, `"once"` adds one job for all missed slots, and `"skip"` adds none.
-   * Default `"once"`.
+   * What happens to the slots that were missed while the queue had no worker or the cluster was down. `"once"` adds one
+   * job, for the latest of them, and `"skip"` adds none. Default `"once"`.
+   *
+   * A slot counts as missed when it is more than a minute late, or when the following slot has come too.
    */
   readonly missed?: "once" | "skip" | undefined;
   /** With `"skip"`, a slot gives no job while the schedule's previous job is unfinished. Default `"allow"`. */
