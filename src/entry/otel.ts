@@ -1,6 +1,24 @@
 /**
  * OpenTelemetry spans for calls, lock waits and the attempts of jobs. It needs `@opentelemetry/api`.
  *
+ * These spans are recorded:
+ * - `MACHINE.CALL`, such as `kv.put` (client): a command or query, with its retries.
+ * - `locks.wait` (client): the wait for a lock or permit. A lock that is cached and free has no span.
+ * - `viewstampJobs.add` and `viewstampJobs.addMany` (producer): adding jobs to one queue, directly or in a commit. If a
+ *   check of the commit fails, the outcome is `skipped`.
+ * - `process QUEUE` (consumer): one attempt of a job. It links to the producer span if the job was added in a sampled
+ *   trace. A job from a schedule or from `ctx.addJob` has no link.
+ *
+ * The spans have these attributes:
+ * - All spans: `viewstamp.outcome`, such as `done` or `failed`. A failed span has the error's code or name in
+ *   `error.type`.
+ * - Calls: `db.system.name` (`viewstamp`), `db.namespace` (the machine) and `db.operation.name` (the call).
+ * - `locks.wait`: `viewstamp.lock.names` and `viewstamp.lock.mode`.
+ * - Producers and consumers: `messaging.system` and `messaging.system.name` (`viewstamp`), `messaging.operation.name`
+ *   and `messaging.operation.type` (`send` or `process`), `messaging.destination.name` (the queue), and
+ *   `messaging.message.id` (the job's id). A batch has `messaging.batch.message_count` instead of an id, and a consumer
+ *   has `viewstamp.job.attempt`.
+ *
  * @example
  * ```ts
  * import { instrument } from "viewstamp/otel";

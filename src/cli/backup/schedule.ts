@@ -1,6 +1,9 @@
 /**
  * Takes backups at an interval and prunes old ones. The store's listing is the only record of past backups, so a
  * restart or a new leader neither repeats a backup nor postpones one.
+ *
+ * Pruning deletes only files named `viewstamp-CLUSTER-DATE-INDEX.backup` with this cluster's id, so the backups of a
+ * cluster that was replaced stay. A failed round is logged and retried.
  * @module
  */
 

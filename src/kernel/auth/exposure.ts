@@ -1,5 +1,8 @@
 /**
  * A node without a secret may be reachable only from its own machine, unless `allowAnonymous` is set.
+ *
+ * A data directory records that its node ran with a secret, so that a forgotten variable cannot open the node's port to
+ * everyone. A restored backup and a user's own storage have no such record.
  * @module
  */
 import { invalidOption } from "../protocol/option-checks.ts";

@@ -277,6 +277,9 @@ export interface ClientParts {
   /**
    * The lowest machine version that has a call. A new client can then use a cluster that has not upgraded yet, for the
    * calls that the cluster's version has.
+   *
+   * The client calls this function for every call, and sends the input that it returns. A version that inherits the
+   * function through a spread uses it only for the calls that it leaves unchanged.
    * @default the lowest version since which the command or query has been the same object, and no `migrate` has
    * converted the state
    */
@@ -324,6 +327,10 @@ export interface MachineParts<State, Notice, Previous> {
    *
    * Adding, changing or removing one needs a new version. The nodes build a new index in slices before they switch. An
    * index is kept if its function is the very same as in `previous`.
+   *
+   * To change an index, write a new function and leave the old one as it is. If a new function throws for a row, or the
+   * new indexes exceed the quota, the old version keeps running and `status` says why. Fix the cause, and restart the
+   * nodes one by one.
    * @default none
    */
   readonly indexes?: Indexes<State> | undefined;

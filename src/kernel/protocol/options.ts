@@ -28,6 +28,9 @@ export interface TuningOptions {
    * A member is slow if, for seconds on end, it takes four times as long as a majority to make a write durable, and at
    * least this much longer. A slow member becomes a learner until it keeps pace again, and a slow primary hands over. 0
    * turns that off.
+   *
+   * If you set `minCopies`, a member is compared with that many of the fastest nodes instead of a majority. With
+   * `minCopies: 1`, every distant backup therefore counts as slow, unless you raise this option.
    * @default 20
    */
   readonly slowNodeMs?: number | undefined;
@@ -138,6 +141,10 @@ export interface TuningOptions {
   /**
    * How long a switch to newer machine versions waits, from a build's first start on the data. Until the switch, the
    * deploy can be rolled back. 0 switches at once, and `Infinity` never. If set, it also holds your own machines.
+   *
+   * The wait keeps running while a node is stopped. It begins again after a rollback, a restore, a recovery, the
+   * addition of an empty node, or a deploy of newer versions. A new cluster does not wait. If a node is missing when
+   * the wait ends, the others wait for that node, for at most the same time again.
    * @default a day for the built-in versions that are new in this release, and 0 for all others
    */
   readonly upgradeAfterMs?: number | undefined;

@@ -46,7 +46,7 @@ const allReady = () =>
     return (await Promise.all(answers)).every(({ ready }) => ready);
   });
 
-/** The configuration of "Deploying", changed as "Behind a proxy" says for nodes without TLS and for its page. */
+/** The configuration of "Deploying", changed as examples/proxies.md says for nodes without TLS and for its page. */
 function nginxConfig(port: number, pem: string): string {
   const [, printed] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(deploying)!;
   const [, cookieHeader] = /`(proxy_set_header Authorization .*?)`/.exec(recipes)!;

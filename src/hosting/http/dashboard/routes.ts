@@ -1,5 +1,13 @@
 /**
  * The dashboard's page and the calls that it makes (docs/operations/monitoring.md#the-dashboard).
+ *
+ * The routes under `/ui/api` may change in any release, so programs use the HTTP API instead.
+ *
+ * A change that is made on the page has a deadline, after which it can no longer enter the log. If no answer comes, the
+ * page waits for the deadline, and then says that the change may or may not have been made.
+ *
+ * The page keeps the credential and unsent forms in the tab's `sessionStorage`. If the node runs inside an
+ * application's HTTP server, that application's scripts in the same tab can read them.
  * @module
  */
 import { Hono } from "hono";
