@@ -16,14 +16,14 @@ const features = [
   [
     "Your own state machine",
     "tutorials/own-machine",
-    "Write plain functions over plain data. Get replication, a typed client and rolling upgrades.",
+    "Write commands as plain functions over tables. Get replication, a typed client and rolling upgrades.",
   ],
+  ["Locks", "guides/locks", "The Web Locks API across processes, with fencing tokens, elections and semaphores."],
   [
     "Jobs and workflows",
     "guides/workflows",
     "Steps that survive a crash, sleep for days and wait for an approval. Retries, rate limits and cron.",
   ],
-  ["Locks", "guides/locks", "The Web Locks API across processes, with fencing tokens, elections and semaphores."],
   ["Keys and commits", "guides/kv", "Write keys and add jobs in one transaction, and only while you hold the lock."],
   [
     "No server to install",
@@ -40,6 +40,6 @@ const features = [
 /** Leaves out the parts of the README that the headline, the cards and the navigation replace. */
 export function homePage(readme) {
   const sections = readme.replace(/^# .*\n+/, "").split(/^(?=## )/m);
-  const body = sections.filter((section) => !/^## (What it offers|Documentation)/.test(section)).join("");
+  const body = sections.filter((section) => !/^## (Other services|Documentation)/.test(section)).join("");
   return `---\n${JSON.stringify({ layout: "home", hero, features })}\n---\n\n## A first look\n\n${body}`;
 }

@@ -5,8 +5,8 @@ import { extname, join, posix } from "node:path";
 import { homePage } from "./home.mjs";
 import { pages, read, root, writePage } from "./paths.mjs";
 
-/** The index begins with this many paths, which the navigation shows open. */
-const PATHS = 3;
+/** The navigation shows this many of the index's first groups open. */
+const OPEN_GROUPS = 3;
 const LANGUAGES = { ".ts": "ts", ".mjs": "js", ".json": "json", ".yaml": "yaml", ".yml": "yaml", ".service": "ini" };
 
 function filesUnder(folder) {
@@ -68,7 +68,7 @@ export function manualSidebar() {
   const [, ...sections] = withSiteLinks("docs/README.md", read("docs/README.md")).split(/^## /m);
   return sections.map((section, at) => ({
     text: section.slice(0, section.indexOf("\n")),
-    collapsed: at >= PATHS,
+    collapsed: at >= OPEN_GROUPS,
     items: [...section.matchAll(/^- \[(.*?)\]\((.*?)\)/gm)].map(([, text, link]) => ({
       text: text.replaceAll("`", ""),
       link,

@@ -60,15 +60,12 @@ test("without a cluster, the client says so and exits with 1", async () => {
   await example.untilPrinted("ada: I cannot connect");
 });
 
-test("the README's first program and its client take a lock", async () => {
+test("the README's client takes a lock", async () => {
   using example = await copyLockServer(project, "node");
   for (const id of "abc") example.start("server.mjs", id);
-  const programs = [...readFile("README.md").matchAll(/```js\n(.*?)```/gs)];
-  assert.is(programs.length, 2);
-  for (const [, code] of programs) {
-    example.write("readme.mjs", code);
-    assert.match(example.run("readme.mjs"), /^deploying with fencing token \d+$/m);
-  }
+  const [, code] = /```js\n(.*?)```/s.exec(readFile("README.md"));
+  example.write("readme.mjs", code);
+  assert.match(example.run("readme.mjs"), /^deploying with fencing token \d+$/m);
 });
 
 test.run();

@@ -23,9 +23,9 @@ test("the programs of the lock cluster's tutorial are the files of the example",
   for (const [, file, code] of blocks) assert.fixture(code, readFile(`examples/lock-server/${file}`));
 });
 
-test("the README's first commands install what they need, and the gate runs its test command with --all", () => {
-  const [, block] = /```sh\n(.*?)```/s.exec(readFile("README.md"));
-  assert.is(block, "npm ci && npm start\nnpm ci && npm test\n");
+test("the README's first screen runs the example and the tests, and the gate runs that test command with --all", () => {
+  const firstScreen = readFile("README.md").split("\n").slice(0, 35).join("\n");
+  assert.match(firstScreen, "```sh\nnpm ci && npm start\nnpm ci && npm test\n```");
   assert.match(readFile(".ci/run"), /^npm ci\nnpm test -- --all\b/m);
 });
 

@@ -13,16 +13,18 @@ import { makeRepository } from "./clones.ts";
 import { Project } from "./project.ts";
 
 const { version, devDependencies } = readJson("package.json");
-const [section] = /^### Install from a clone.*?^#/ms.exec(readFileSync(join(root, "docs/getting-started.md"), "utf8"));
-const [onNode, onBun, denoJson, onDeno] = [...section.matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code);
+const blocksOf = (page: string) =>
+  [...readFileSync(join(root, page), "utf8").matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code);
+const [onNode] = blocksOf("README.md");
+const [onBun, denoJson, onDeno] = blocksOf("examples/installing.md");
 const pinned = (...names: string[]) => names.map((name) => `${name}@${devDependencies[name]}`).join(" ");
 /** Some entry points need these optional peers. On Deno, the package brings them along. */
 const peers = pinned("@opentelemetry/api", "@verrou/core", "socket.io-adapter");
 
 const RECIPES = {
   node: {
-    // The gate has packed the tarball, which is the recipe's first line.
-    install: onNode.slice(onNode.indexOf("\n")),
+    // The gate has packed the tarball, which the recipe does in parentheses.
+    install: `${onNode.replace(/^\(.*\) && /m, "")}npx viewstamp --version`,
     more: `npm install ${peers} ${pinned("typescript", "@types/node")}`,
     check: "npx tsc --noEmit --strict --skipLibCheck --module nodenext --types node user.ts",
     cli: "npx viewstamp",

@@ -1,4 +1,4 @@
-// The README's commands for a machine that has only Deno, or only Bun, in a copy of the checkout without its history.
+// The manual's commands for a machine that has only Deno, or only Bun, in a copy of the checkout without its history.
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ const COMMANDS = {
   bun: { start: "bun install && bun start", tests: "bun run test" },
 };
 
-const readme = readFileSync(join(root, "README.md"), "utf8");
+const page = readFileSync(join(root, "examples/installing.md"), "utf8");
 const files = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"], {
   cwd: root,
   encoding: "utf8",
@@ -32,7 +32,7 @@ for (const [name, { start, tests }] of Object.entries(COMMANDS)) {
   const run = (line) => runCommand(["/bin/sh", "-c", line], { cwd, env: { PATH: bin }, limitMs: 900_000 });
 
   async function passes(line) {
-    assert.match(readme, line);
+    assert.match(page, line);
     const { code, output } = await run(line);
     assert.is(code, 0, output);
     return output;
