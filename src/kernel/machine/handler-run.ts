@@ -4,10 +4,10 @@
  */
 
 import type { EntryContext } from "../protocol/machine.ts";
-import type { Viewstamp } from "../protocol/view.ts";
+import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
 import { keyDigest } from "../util/digests.ts";
 import { replaceGlobals, restoreGlobals } from "./handler-globals.ts";
-import type { HandlerRules } from "./handler-rules.ts";
+import { type HandlerRules, newestRules } from "./handler-rules.ts";
 import { LostChanges } from "./lost-changes.ts";
 import { MapTransaction } from "./map-transaction.ts";
 import type { Parts } from "./parts.ts";
@@ -135,4 +135,12 @@ export function built<State>(parts: Parts, rules: HandlerRules, occasion: Occasi
   } finally {
     run.end();
   }
+}
+
+/**
+ * Runs the functions of indexes outside the log. The date and the viewstamp make the clock and `Math.random` refuse
+ * them, as they do in a command.
+ */
+export function asIndexing<Result>(parts: Parts, work: () => Result): Result {
+  return built(parts, newestRules(), { date: () => 0, viewstamp: ORIGIN }, work);
 }

@@ -131,6 +131,4 @@ export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
   readonly checkFields?: (state: object, origin: "migrate" | "restore") => void;
   /** Likewise. */
   readonly checkState?: (state: object, origin: "init" | "migrate") => void;
-  /** Likewise. */
-  readonly checkIndexes?: (state: object) => void;
 }

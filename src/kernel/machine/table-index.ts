@@ -3,7 +3,6 @@
  * but the function and the rows.
  * @module
  */
-import { unlessThrown } from "../util/unless-thrown.ts";
 import { runningHandler } from "./running-handler.ts";
 import { compareKeys, isKeyPart, type Key, type KeyPart, ownKey } from "./table-keys.ts";
 import { type Packed, Rows, unpack } from "./table-rows.ts";
@@ -33,8 +32,6 @@ export type Move = readonly [from: Key | undefined, to: Key | undefined];
 const ROW_WORK = 512;
 const COMPARISON_WORK = 16;
 const STEP_WORK = 32 * 1024;
-/** For each end of a table and of its index. */
-const SAMPLE_WORK = 64 * 1024;
 
 export function emptyEntries(): Rows {
   // `entryOf` makes every key, from checked parts.
@@ -83,29 +80,11 @@ export function contradiction(name: string, key: Key): TypeError {
   );
 }
 
-/** Whether the function gives the stored entries for the rows at both ends of the table and of the index. */
-export function agreesAtEnds(index: Index, rows: Rows): boolean {
-  const agrees = (key: Key, row: Packed, stored?: Key): boolean => {
-    const entry = entryFor(index, key, row);
-    if (stored === undefined) return entry === undefined || index.entries.get(entry) !== undefined;
-    return entry !== undefined && compareKeys(entry, stored) === 0;
-  };
-  for (const scanned of [rows, index.entries])
-    for (const direction of ["entries", "reversed"] as const) {
-      let work = 0;
-      for (const [found] of scanned.scan(direction, undefined)) {
-        const [key, stored] = scanned === rows ? [found] : [keyIn(found), found];
-        const row = rows.get(key);
-        if (row === undefined || unlessThrown(() => agrees(key, row, stored)) !== true) return false;
-        work += ROW_WORK + row.length;
-        if (work >= SAMPLE_WORK) break;
-      }
-    }
-  return true;
-}
-
-/** The function gets a copy of its own of the row as it is stored, so that a write and a build agree. */
-function entryFor({ name, partsOf }: IndexDefinition, key: Key, row: Packed): Key | undefined {
+/**
+ * The function gets a copy of its own of the row as it is stored, so that a write and a build agree.
+ * @throws {TypeError} if the function fails
+ */
+export function entryFor({ name, partsOf }: IndexDefinition, key: Key, row: Packed): Key | undefined {
   const running = runningHandler();
   const { isIndexing } = running;
   running.isIndexing = true;

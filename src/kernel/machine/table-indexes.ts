@@ -3,7 +3,6 @@
  * @module
  */
 import {
-  agreesAtEnds,
   applyMove,
   type BuiltIndex,
   contradiction,
@@ -28,8 +27,6 @@ export class TableIndexes {
   #mode:
     | { readonly kind: "declared"; readonly indexes: readonly Index[] }
     | { readonly kind: "onDemand"; readonly built: Map<IndexFunction, BuiltIndex> };
-  /** The declared indexes whose function is not the one that has made their entries. */
-  #edited: readonly Index[] = NONE;
 
   /** `source` belongs to the table of which `rows` is a copy. */
   constructor(rows: Rows, source: TableIndexes | undefined) {
@@ -46,18 +43,14 @@ export class TableIndexes {
     this.#mode = { kind: "declared", indexes };
   }
 
-  /** Returns the names of the indexes in which a sample shows an edited function. No later build starts from those. */
-  findEdited(): readonly string[] {
-    this.#edited = this.declared.filter((index) => !agreesAtEnds(index, this.#rows));
-    return this.#edited.map(({ name }) => name);
-  }
-
   /** What later builds can start from. The time does not depend on the number of rows. */
   built(): Map<IndexFunction, BuiltIndex> {
     if (this.#mode.kind === "onDemand") return new Map(this.#mode.built);
-    const sound = this.#mode.indexes.filter((index) => !this.#edited.includes(index));
     return new Map(
-      sound.map(({ partsOf, entries }) => [partsOf, { basis: this.#rows.fork(), entries: entries.fork() }]),
+      this.#mode.indexes.map(({ partsOf, entries }) => [
+        partsOf,
+        { basis: this.#rows.fork(), entries: entries.fork() },
+      ]),
     );
   }
 

@@ -3,23 +3,16 @@
  * with the tables and a copy of the other fields. What it does to that object counts only if it is committed.
  * @module
  */
-import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
-import { decodeStored, encodeStored, KEEPS_ALL, type Keeping } from "../protocol/codec/stored.ts";
-import { readValue, writeValue } from "../protocol/codec/values.ts";
+import { Writer } from "../protocol/codec/bytes.ts";
+import { decodeStored, encodeStored, type Keeping } from "../protocol/codec/stored.ts";
+import { writeValue } from "../protocol/codec/values.ts";
 import type { TableDigests } from "../protocol/machine.ts";
 import { crc32 } from "../util/crc32.ts";
 import { mixed } from "../util/digests.ts";
-import type { Gauge, StateRestoration } from "./definition.ts";
+import type { Gauge } from "./definition.ts";
 import { indexesOf, rowsOf, Table } from "./table.ts";
-import {
-  type BuiltIndex,
-  emptyEntries,
-  type Index,
-  IndexBuild,
-  type IndexDefinition,
-  type IndexFunction,
-} from "./table-index.ts";
-import { type Key, pack, type Rows } from "./table-rows.ts";
+import { type BuiltIndex, type Index, IndexBuild, type IndexDefinition, type IndexFunction } from "./table-index.ts";
+import type { Key, Rows } from "./table-rows.ts";
 
 /**
  * Every step copies the fields. The limit decides whether a command succeeds, so a change needs a new feature level.
@@ -249,48 +242,4 @@ function withCopiedTables(state: object): object {
 
 function withPrototypeOf(original: object, copy: Fields): Fields {
   return Object.getPrototypeOf(original) === null ? Object.setPrototypeOf(copy, null) : copy;
-}
-
-/** Takes the values of a snapshot that follow its format. */
-export class TableRestoration implements StateRestoration<TableState> {
-  #state: Fields | undefined;
-  #rows: Rows | undefined;
-  readonly #declared: DeclaredIndexes;
-  readonly #indexes: StoredTable[] = [];
-
-  constructor(declared: DeclaredIndexes = {}) {
-    this.#declared = declared;
-  }
-
-  chunk(value: unknown): void {
-    if (typeof value === "string" && this.#state?.[value] === null) {
-      this.#state[value] = new Table();
-      this.#rows = rowsOf(this.#state[value]);
-    } else if (Array.isArray(value) && value.length === 2 && value.every((name) => typeof name === "string")) {
-      this.#rows = emptyEntries();
-      this.#indexes.push({ name: value[0]!, index: value[1]!, rows: this.#rows });
-    } else if (value instanceof Uint8Array && this.#state === undefined) {
-      this.#state = Object(decodeStored(value));
-    } else if (value instanceof Uint8Array && this.#rows !== undefined) {
-      for (const slice = new Reader(value); slice.left > 0;)
-        this.#rows.load(readValue(slice) as Key, pack(slice.block()));
-    } else throw badMessage("a slice of a table's snapshot is malformed");
-  }
-
-  finish(): TableState {
-    if (this.#state === undefined) throw badMessage("the snapshot has no state");
-    // Decoded fields have only the kinds and the holes that their bytes gave them.
-    const state = new TableState(this.#state, KEEPS_ALL);
-    const stored = (table: string, index: string): Rows | undefined =>
-      this.#indexes.find((one) => one.name === table && one.index === index)?.rows;
-    // Another replica may lack an index that was declared without a new version, so none is built here.
-    const declared = Object.entries(this.#declared).map(([table, functions = {}]) => {
-      const isKept = ([index]: [string, unknown]): boolean => !state.names.includes(table) || !!stored(table, index);
-      return [table, Object.fromEntries(Object.entries(functions).filter(isKept))];
-    });
-    return state.index(Object.fromEntries(declared), (table, { name }) => ({
-      basis: rowsOf(this.#state![table])!,
-      entries: stored(table, name)!,
-    }));
-  }
 }

@@ -1,4 +1,4 @@
-// A node warns once of a field that a state lacks, of an edited index, and of an unknown name in `checks`.
+// A node warns once of a field that a state lacks, and of an unknown name in `checks`.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -47,30 +47,6 @@ test("the dry run of migrate already names a forgotten field", () => {
   assert.match(warnings.join("\n"), /"sold", which the result of migrate lacks/);
   assert.ok(host.machine.upgrade([{ name: "box", version: 2 }]));
   assert.is(warnings.length, 1);
-});
-
-test("a restore names an index whose function was edited, and the next version builds it again", () => {
-  const all = Array.from({ length: 1000 }, (_, key) => [key, { n: (key * 7) % 1000 }] as const);
-  const original = ({ n }) => (n % 2 === 0 ? [n] : undefined);
-  const edits = [
-    ({ n }) => (n % 2 === 0 ? [-n] : undefined),
-    ({ n }) => [n],
-    ({ n }) => (n === 998 ? undefined : original({ n })),
-  ];
-  const withIndex = (byN) =>
-    box(({ rows }) => [...rows.by(byN)], { init: () => ({ rows: new Table(all) }), indexes: { rows: { byN } } });
-  const stored = drain(new Host(withIndex(original)).machine.snapshot());
-  for (const byN of [original, ...edits]) {
-    const previous = withIndex(byN);
-    const { host, run, warnings } = checked(defineMachine({ ...previous, version: 2, previous }));
-    host.restore(stored);
-    drain(host.machine.dryRunMigration());
-    assert.ok(host.machine.upgrade([{ name: "box", version: 2 }]));
-    const listed = all.filter(([, row]) => byN(row)).sort(([, a], [, b]) => byN(a)[0] - byN(b)[0]);
-    assert.is(JSON.stringify(run().value), JSON.stringify(listed));
-    assert.is(warnings.length, byN === original ? 0 : 1);
-    for (const text of warnings) assert.match(text, /^the index "rows.byN" of version 1 .* another function/);
-  }
 });
 
 test("the error for a returned iterator says to spread it", () => {

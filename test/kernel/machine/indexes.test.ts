@@ -115,7 +115,7 @@ test("a row that fails after the dry run withdraws the node's support, unless mi
   }
 });
 
-test("only new functions and written rows are indexed, and a restore indexes nothing", () => {
+test("only new functions and written rows are indexed, and a restore calls each function once for each row", () => {
   let calls = 0;
   const counting = () => (lot) => [++calls && lot.seller];
   const counted = (work: () => unknown) => {
@@ -152,7 +152,7 @@ test("only new functions and written rows are indexed, and a restore indexes not
   const restored = hostAt(machine);
   assert.is(
     counted(() => restored.restore(drain(host.machine.snapshot()))),
-    0,
+    2 * 2000,
   );
   assert.is(run(restored, ({ old }) => [...old.by(added, ["s0"])].length).value, 668);
 });
@@ -182,8 +182,8 @@ test("an index that was added or edited without a new version is reported, and a
     const machine = next(shop({ lots: { bySeller: edited } }), { lots: { bySeller: mended } });
     const { host, to } = before(machine);
     host.restore(snapshot);
-    if (first === undefined) assert.match(host.machine.problem(), /declares the index "lots.bySeller".* new version/);
-    const reply = run(host, ({ lots }) => void (first ? lots.delete(1) : lots.by(edited)));
+    assert.match(host.machine.problem(), /declares the index "lots.bySeller".* new version/);
+    const reply = run(host, ({ lots }) => void lots.by(edited));
     assert.is(reply.code, "MachineFailed");
     assert.match(lastFault(host), /in a new version/);
     assert.ok(host.machine.upgrade(to, host.context()));

@@ -3,7 +3,8 @@ import { inspect } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { rowsOf, Table } from "../../../src/kernel/machine/table.ts";
-import { TableRestoration, TableState } from "../../../src/kernel/machine/table-state.ts";
+import { TableRestoration } from "../../../src/kernel/machine/table-restoration.ts";
+import { TableState } from "../../../src/kernel/machine/table-state.ts";
 import { KEEPS_ALL } from "../../../src/kernel/protocol/codec/stored.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 
@@ -30,7 +31,7 @@ test("a digest follows the rows through writes, rollbacks, copies and restores",
       if (random.next() < 0.3) state.rollBack();
       else state.commit(view, KEEPS_ALL);
       if (random.next() < 0.1) {
-        const restoration = new TableRestoration();
+        const restoration = new TableRestoration({}, "refuse");
         for (const value of [...state.snapshot(KEEPS_ALL)].slice(1)) restoration.chunk(value);
         state = restoration.finish();
       }

@@ -121,7 +121,7 @@ export class MachineInstance {
     for (const table of names)
       for (const { name } of indexesIn(indexes, table))
         if (!stored.some((one) => one.name === table && one.index === name))
-          return `machine "${this.name}" declares the index "${table}.${name}", but the stored state does not have it; add the index in a new version`;
+          return `machine "${this.name}" declares the index "${table}.${name}", but the stored state lacks it, or had it from another function; by refuses it until it is built in a new version`;
     return undefined;
   }
 
@@ -159,7 +159,6 @@ export class MachineInstance {
     if (state instanceof PlainState) state.takeEffect();
     this.faults.hooks.clear();
     this.#parts.checkFields?.(this.view(), "restore");
-    if (this.tables !== undefined) this.#parts.checkIndexes?.(this.view());
     if (this.missingTable !== undefined) this.faults.report("restore", undefined, this.missingTable);
   }
 

@@ -6,7 +6,7 @@ import type { EntryContext } from "../../protocol/machine.ts";
 import { sizeText } from "../../protocol/memory-uses.ts";
 import { ORIGIN } from "../../protocol/view.ts";
 import { type HandlerRules, newestRules } from "../handler-rules.ts";
-import { built } from "../handler-run.ts";
+import { asIndexing } from "../handler-run.ts";
 import type { Stepper } from "../index-drafts.ts";
 import type { Parts } from "../parts.ts";
 import { PlainState } from "../plain/plain-state.ts";
@@ -139,9 +139,8 @@ function* followTables(machine: MachineInstance, next: Parts): Generator<number,
   return true;
 }
 
-/** The date and the viewstamp make the clock and `Math.random` refuse an index, as they do in a command. */
 function stepperOf(parts: Parts): Stepper {
-  return (build) => built(parts, newestRules(), { date: () => 0, viewstamp: ORIGIN }, () => build.step());
+  return (build) => asIndexing(parts, () => build.step());
 }
 
 /**

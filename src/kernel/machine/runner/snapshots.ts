@@ -16,10 +16,14 @@ export function snapshotOf({ parts, state, isUsers, rules, faults }: MachineInst
   return encodedState(parts, state, isUsers ? rules : KEEPS_NOTHING, (part) => faults.must("snapshot", part));
 }
 
-/** @throws {ViewstampError} `MachineFailed` if the `restore` of the machine throws, also from `chunk` and `finish` */
+/**
+ * @throws {ViewstampError} `MachineFailed`, also from `chunk` and `finish`, if the `restore` of the machine throws, or
+ * if an index of the newest version was edited
+ */
 export function beginRestoration(machine: MachineInstance, version: number, rules: HandlerRules): EncodedRestoration {
   const parts = machine.partsOf(version);
-  if (parts.restore === undefined) return restorationOf(parts, machine.isUsers ? rules : undefined);
+  const onEdited = parts === machine.chain.at(-1) ? "refuse" : "drop";
+  if (parts.restore === undefined) return restorationOf(parts, machine.isUsers ? rules : undefined, onEdited);
   const must = <Result>(part: () => Result): Result => machine.faults.must("restore", part);
   const encoded = parts.restoreEncoded?.();
   const restoration = encoded ?? must(() => restorationOf(parts));

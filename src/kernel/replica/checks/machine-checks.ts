@@ -1,14 +1,13 @@
 /**
- * Warns of states that lack a field, hold more than plain data, or have an index of another function
- * (docs/guides/state-machines.md). A checked machine gives the same replies and reaches the same state as the original,
- * except that its next version builds such an index again.
+ * Warns of states that lack a field, or hold more than plain data (docs/guides/state-machines.md). A checked machine
+ * gives the same replies and reaches the same state as the original.
  * @module
  */
 import { isBuiltIn } from "../../machine/built-in.ts";
 import { CHECKS } from "../../machine/define.ts";
 import type { AnyMachine } from "../../machine/definition.ts";
 import type { Parts } from "../../machine/parts.ts";
-import { indexesOf, rowsOf } from "../../machine/table.ts";
+import { rowsOf } from "../../machine/table.ts";
 import { suggestion } from "../../util/spelling.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 import { flawsOf } from "./state-flaws.ts";
@@ -40,7 +39,6 @@ export class MachineChecks {
       ...(machine.previous && { previous: this.#checked(machine.previous, checks) }),
       ...(checks.fields !== false && { checkFields: this.#checkFields.bind(this, original) }),
       ...(checks.state !== false && !machine.snapshot && { checkState: this.#checkState.bind(this, original) }),
-      ...(original.indexes && { checkIndexes: this.#checkIndexes.bind(this, original) }),
     };
     const properties = { ...Object.getOwnPropertyDescriptors(machine), ...Object.getOwnPropertyDescriptors(changes) };
     return Object.freeze(Object.defineProperties({}, properties)) as AnyMachine;
@@ -73,17 +71,6 @@ export class MachineChecks {
         ? "the result of migrate lacks, so handlers read undefined: return every field from migrate"
         : "the stored state lacks, so handlers read undefined: add each new field in migrate of a new version";
     this.#report("fields", subject, `${text} ${rest}`);
-  }
-
-  #checkIndexes({ name, version }: Parts, state: object): void {
-    for (const [field, table] of Object.entries(state))
-      for (const index of (rowsOf(table) && indexesOf(table)?.findEdited()) ?? []) {
-        const what = `the index "${field}.${index}" of version ${version} of machine "${name}"`;
-        this.#warnOnce(
-          what,
-          `${what} was stored by another function, so by gives wrong rows until a new version has built it again. To change an index, leave its function as it is, and declare a new one in a new version`,
-        );
-      }
   }
 
   #report(check: "fields" | "state", subject: string, text: string): void {

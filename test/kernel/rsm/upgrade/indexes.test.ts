@@ -149,6 +149,53 @@ test("a row that the index refuses keeps the old version running, until it is fi
   world.until("the switch", () => versions() === "222", 20_000);
 });
 
+const byCentsDown = (lot) => [-lot.cents];
+/** Version 2, whose function is edited in place. */
+const edited = (index) => indexed(v1, { indexes: { lots: { byCents: index } } });
+
+test("a node with an edited index refuses to start, and a raised version then reaches each node in turn", () => {
+  const { world, build, settle, stateOf, versions, restart, call } = cluster("abc", 8, { snapshotEveryEntries: 4 });
+  build.machines = [indexed(v1)];
+  restart("a", "b", "c");
+  world.until("the switch", () => versions() === "222", 20_000);
+  for (let id = 0; id < 12; id++) call("put", [id, id]);
+  world.run(1000);
+  build.machines = [edited(byCentsDown)];
+  assert.throws(() => restart("c"), /"lots.byCents" of machine "shop" .* raise the version/);
+  call("put", [1, 20]);
+  build.machines = [indexed(edited(byCents), { indexes: { lots: { byCentsDown } } })];
+  world.restart("c");
+  for (const id of "ba") {
+    settle();
+    call("put", [2, 30]);
+    world.run(1000);
+    for (const one of "abc") assert.is(world.node(one).core.status().divergence, undefined);
+    restart(id);
+  }
+  world.until("the switch", () => versions() === "333", 20_000);
+  for (const id of "bc") assert.equal(stateOf(id).machine.tableDigests(), stateOf("a").machine.tableDigests());
+});
+
+test("a replica whose edit shows only in later rows keeps its vote, and its status names the index", () => {
+  const { world, build, settle, versions, restart, call } = cluster("abc");
+  build.machines = [indexed(v1)];
+  restart("a", "b", "c");
+  world.until("the switch", () => versions() === "222", 20_000);
+  settle();
+  const backup = [..."abc"].find((id) => !world.node(id).core.acceptsRequests);
+  build.machines = [edited((lot) => (lot.cents > 50 ? undefined : byCents(lot)))];
+  restart(backup);
+  settle();
+  call("put", [1, 99]);
+  world.until(
+    "the refusal",
+    () => /"lots.byCents".*raise the version/.test(JSON.stringify(world.node(backup).core.status())),
+    20_000,
+  );
+  call("put", [2, 1]);
+  assert.is(world.members(backup), "abc");
+});
+
 for (const nodes of ["a", "abc"])
   test(`${nodes}: a version with indexes waits for level 8, and an earlier one does not`, () => {
     const { world, build, settle, stateOf, versions, restart } = cluster(nodes, 7);
