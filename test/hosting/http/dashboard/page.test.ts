@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { GENERATED, generate } from "../../../../scripts/dashboard.mjs";
+import { misplacedIn } from "../../../../src/hosting/http/dashboard/page/address.ts";
 import {
   bytes,
   duration,
@@ -23,6 +24,22 @@ import { fc } from "../../../harness/properties.ts";
 
 test("the generated page is up to date", async () => {
   assert.ok(readFileSync(GENERATED, "utf8") === (await generate()), "the page is stale: run npm run dashboard");
+});
+
+test("a filter in the wrong place of an address is an error, and what proxies and links add is not", () => {
+  for (const [search, hash, text] of [
+    ["?tag=x", "#jobs", '"tag" stands before the #'],
+    ["?utm_source=mail&state=failed", "#jobs?queue=q", '"state" stands before the #'],
+    ["?folder=a/", "#keys", '"folder" stands before the #'],
+    ["?session=1.2", "#locks", '"session" stands before the #'],
+    ["", "#jobs&queue=q", "question mark"],
+    ["", "#jobs%3Fqueue=q", "question mark"],
+    ["", "#job?queue=q", 'no tab "job"'],
+    ["", "#?queue=q", 'no tab ""'],
+  ])
+    assert.match(misplacedIn(search, hash), text);
+  for (const hash of ["", "#", "#_=_", "#access_token=a&state=b", "#locks", "#jobs/", "#jobs?queue=q"])
+    assert.is(misplacedIn("?utm_source=mail&code=1&state=af0&session=af0", hash), undefined, hash);
 });
 
 test("the page carries the licences of its libraries", () => {

@@ -90,12 +90,16 @@ inBrowser("an address with an unknown, empty or repeated filter shows no list", 
     ["jobs?queue=q&state=waiting&group=", 'The filter "group" is empty'],
     ["jobs?queue=q&tag=a&tag=b", '"tag" can be given only once'],
     ["jobs?tag=a", 'There is no filter "tag"'],
+    ["jobs&queue=q", "must follow a question mark"],
     ["machines?name=x", 'There is no filter "name"'],
   ]) {
     await goTo(page, `#${hash}`);
     await page.getByRole("alert").getByText(text).waitFor();
     assert.is(await page.locator("main :is(table, button)").count(), 0, hash);
   }
+  await page.goto(`${url}?utm_source=mail&tag=a#jobs?queue=q`);
+  await page.getByRole("alert").getByText('"tag" stands before the #').waitFor();
+  assert.is(await page.locator("main :is(table, button)").count(), 0);
 });
 
 inBrowser("after a proxy's early error, the page gives up only when the change can no longer be made", async () => {

@@ -5,7 +5,7 @@
 import { h, render } from "preact";
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { JobProblems, Overview } from "../api.ts";
-import { mistakeIn } from "./address.ts";
+import { misplacedIn, mistakeIn } from "./address.ts";
 import { type CallError, hasCredential, setCredential } from "./api-client.ts";
 import { clock, duration, plural } from "./format.ts";
 import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
@@ -42,9 +42,8 @@ function App(): View {
 
 function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }): View {
   const { data, error } = useOverview();
-  const [tab = "", query] = useContext(Place)
-    .hash.slice(1)
-    .split(/\?(.*)/);
+  const { hash } = useContext(Place);
+  const [tab = "", query] = hash.slice(1).split(/\?(.*)/);
   const hasJobs = data !== undefined && versionOf(data.overview, "viewstampJobs") > 0;
   const jobs = usePoll("listing", hasJobs, async (call) => (hasJobs ? call("troubles", {}) : undefined)).data;
   const [isFrozen, freeze] = useState(false);
@@ -86,7 +85,8 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
     setFrozen(!isFrozen);
     freeze(!isFrozen);
   };
-  const mistake = shown.label.toLowerCase() === tab ? mistakeIn(tab, parameters) : undefined;
+  const mistake =
+    misplacedIn(location.search, hash) ?? (shown.label.toLowerCase() === tab ? mistakeIn(tab, parameters) : undefined);
   return [
     el(
       "header.top",
