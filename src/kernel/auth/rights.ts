@@ -46,7 +46,17 @@ export function formatRight(right: Right): string {
  * without any right to the machine learns nothing about its schemas.
  */
 export function invalidInputText(rights: readonly Right[], { invalid }: CallAccess): string | undefined {
-  return rights.some((right) => right !== "admin" && right.machine === invalid?.machine) ? invalid?.text : undefined;
+  return invalid && hasRightIn(rights, invalid.machine) ? invalid.text : undefined;
+}
+
+/** Likewise for a name that is no call. Whoever is told that could learn the names from the schemas' messages too. */
+export function unknownCallText(rights: readonly Right[], { unknown }: CallAccess): string | undefined {
+  if (unknown === undefined || !hasRightIn(rights, unknown.machine)) return undefined;
+  return `machine ${quoted(unknown.machine)} has no ${unknown.kind} ${quoted(unknown.name)}`;
+}
+
+function hasRightIn(rights: readonly Right[], machine: string): boolean {
+  return rights.some((right) => right !== "admin" && right.machine === machine);
 }
 
 /** The first need that no right covers, or `undefined` if the call is allowed. */

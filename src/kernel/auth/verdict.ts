@@ -8,7 +8,7 @@
  */
 import type { CallAccess, HeldVersions } from "../protocol/access.ts";
 import type { Principal } from "./credentials.ts";
-import { forbiddenText, invalidInputText, missingRight } from "./rights.ts";
+import { forbiddenText, invalidInputText, missingRight, unknownCallText } from "./rights.ts";
 
 export type Verdict =
   | { readonly type: "allowed" }
@@ -40,6 +40,6 @@ export function verdictOn({ subject, rights }: Principal, access: CallAccess, he
   }
   const invalid = invalidInputText(rights, access);
   if (invalid !== undefined) return { type: "refused", code: "INVALID", text: invalid };
-  const text = missing === "admin" && access.mistake !== undefined ? access.mistake : forbiddenText(subject, missing);
-  return { type: "refused", code: "FORBIDDEN", text };
+  const cause = missing === "admin" ? access.mistake : unknownCallText(rights, access);
+  return { type: "refused", code: "FORBIDDEN", text: cause ?? forbiddenText(subject, missing) };
 }

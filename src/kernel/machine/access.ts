@@ -38,6 +38,8 @@ export function accessOf(kind: CallKind, call: Call, versions: readonly Parts[],
     return declaredByAny(kind, call, revisions, users);
   });
   const access = combined(kind, call, each);
+  if (each.length > 0 && each.every((one) => one === undefined))
+    return { ...access, unknown: { machine: call.machine, kind, name: call.name } };
   if (users === undefined || versions.length <= 1) return access;
   const upTo = versions.slice(0, -1).map(({ version }, at) => {
     const { needs, invalid } = combined(kind, call, each.slice(0, at + 1));

@@ -49,6 +49,8 @@ export interface CallAccess {
    * machine. The text comes from the schema library, so it must never enter the replicated state.
    */
   readonly invalid?: { readonly machine: string; readonly text: string };
+  /** Set if no version of the machine on this node has the call, so that `needs` is the whole machine. */
+  readonly unknown?: { readonly machine: string; readonly kind: "command" | "query"; readonly name: string };
   /** Set if a declaration of the call fails, so that `needs` is the admin right. It quotes no exception. */
   readonly mistake?: string;
   /** For a user's machine with versions that wait: what the call needs if none after `version` runs, oldest first. */

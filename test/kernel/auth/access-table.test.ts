@@ -71,6 +71,7 @@ const queries = (call: string, input: unknown, lacks?: string): Row[] =>
 const { name: _, ...group } = acquisition("") as { name: string };
 const WRITE_LOCK = `locks:write:${LOCK}`;
 const VALID_INPUT = "Invalid type: Expected string";
+const UNKNOWN = 'machine "kv" has no command "unknown"';
 const NOT_ITS_SESSION = "does not belong to";
 
 const calls: readonly Row[] = [
@@ -121,7 +122,7 @@ const calls: readonly Row[] = [
   ...queries("locks.revision", undefined),
   ...queries("locks.list", { name: "", index: 0 }),
   ...queries("locks.list", { name: LOCK, index: 0 }, `locks:read:${LOCK}`),
-  command("kv.unknown", () => KEY, "kv:write:*"),
+  command("kv.unknown", () => KEY, UNKNOWN),
   command("kv.put with invalid input", () => ({ key: [KEY] }), VALID_INPUT),
   ...queries("kv.get", 5, VALID_INPUT),
   command("stock.add", () => 1, "stock:write:*"),
@@ -264,7 +265,7 @@ for (const { what, act, lacks } of rows) {
       if ("body" in answer!) resultOf(answer);
       assert.not.match(shown, /billing|confidential/);
     } else {
-      const forbidden = lacks === NOT_ITS_SESSION ? lacks : `lacks the right "${lacks}"`;
+      const forbidden = lacks === NOT_ITS_SESSION || lacks === UNKNOWN ? lacks : `lacks the right "${lacks}"`;
       const [code, text] = lacks === VALID_INPUT ? ["INVALID", lacks] : ["FORBIDDEN", forbidden];
       assert.is(outcome(answer), code);
       assert.match(textOf(answer), text);

@@ -4,9 +4,11 @@ import { runInNewContext } from "node:vm";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
+import { verdictOn } from "../../../src/kernel/auth/verdict.ts";
 import { command, defineMachine } from "../../../src/kernel/machine/define.ts";
 import { checkInput } from "../../../src/kernel/machine/input.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
+import { NOTHING_HELD } from "../../../src/kernel/protocol/access.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { VersionedMap } from "../../../src/kernel/util/versioned-map.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
@@ -53,8 +55,19 @@ test("an undeclared, invalid or unknown call needs the whole machine", () => {
   assert.equal(accessTo(declaring()), whole);
   const invalid = { machine: "m", text: "input of m.run: Invalid type: Expected string but received 5" };
   assert.equal(accessTo(declaring({ names: () => [], grows: false }), 5), { ...whole, invalid });
-  assert.equal(replicated(declaring()).access("command", encodeCall("m", "constructor", "")), whole);
+  const unknown = { machine: "m", kind: "command", name: "constructor" };
+  assert.equal(replicated(declaring()).access("command", encodeCall("m", "constructor", "")), { ...whole, unknown });
   assert.equal(replicated(kv).access("command", encodeCall("m", "run", "")), whole);
+});
+
+test("only a caller with a right in the machine is told that a call is unknown", () => {
+  const refusal = (machine: string, name: string) => {
+    const access = replicated(declaring()).access("command", encodeCall("m", name, "x"));
+    return verdictOn({ subject: "ada", rights: [need(machine, "write", "a")] }, access, NOTHING_HELD).text;
+  };
+  assert.is(refusal("m", "rnu"), 'machine "m" has no command "rnu"');
+  assert.match(refusal("m", "run"), 'lacks the right "m:write:*"');
+  assert.is(refusal("other", "rnu"), refusal("other", "run"));
 });
 
 test("a declaration that fails, and a body that is not a call, need admin", () => {
