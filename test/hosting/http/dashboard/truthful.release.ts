@@ -97,7 +97,8 @@ inBrowser("an address with an unknown, empty or repeated filter shows no list", 
     await page.getByRole("alert").getByText(text).waitFor();
     assert.is(await page.locator("main :is(table, button)").count(), 0, hash);
   }
-  await page.goto(`${url}?utm_source=mail&tag=a#jobs?queue=q`);
+  await page.evaluate(`history.replaceState(history.state, "", "?utm_source=mail&tag=a")`);
+  await goTo(page, "#jobs?queue=q");
   await page.getByRole("alert").getByText('"tag" stands before the #').waitFor();
   assert.is(await page.locator("main :is(table, button)").count(), 0);
 });
