@@ -22,6 +22,7 @@ const UNITS = {
   ms: 1,
   s: 1000,
   seconds: 1000,
+  minute: 60_000,
   minutes: 60_000,
   hour: 3_600_000,
   day: DAY_MS,

@@ -69,7 +69,8 @@ export interface WebSocketOptions {
   readonly origins?: readonly string[];
   /**
    * Certificates for `wss://` addresses. A listener needs `cert` and `key`. A dialer always verifies the certificate
-   * and the host name, and needs `ca` if a private authority signed the certificate.
+   * and the host name, and needs `ca` if a private authority signed the certificate. A client shows its `cert` to a
+   * proxy that asks for one.
    *
    * To renew certificates without a restart, pass a function. It is called for every new connection, so it must be
    * quick. If it throws or returns something invalid, the last valid result stays in use and the listener warns.

@@ -20,6 +20,12 @@ export interface OpenOptions<Machines extends readonly AnyMachine[] = readonly A
    *
    * - A copy of a stopped node's directory is an independent database. To copy a running node's data, save a backup.
    * - Never delete the files `mutex`, `lock-…` and `owner-…`. A dead process's files never keep the next process out.
+   * - A new path with `~` or `${VAR}` is refused, because neither is expanded. So is a path inside `.next`, which
+   *   Next.js deletes.
+   * - Handles of one process on one directory share a node, which stops when the last of them closes. A second `open`
+   *   with other machines, addresses, secret or tuning fails with `DataInUse`.
+   * - If the directory holds a single node's data, and `cluster` would make this process a mere client, `open` fails
+   *   with `InvalidOptions` rather than leave the data behind.
    * - Node's `--permission` flag forbids `fsync`, so under that flag `open` fails with `StorageFailed`.
    */
   readonly data?: string | undefined;
@@ -99,11 +105,18 @@ export interface OpenOptions<Machines extends readonly AnyMachine[] = readonly A
   /**
    * The module that exports `machines`, which the node's thread imports: `new URL("./stock.js", import.meta.url)`.
    * Without it, a node with `machines` runs in the main thread.
+   *
+   * The node adds `machines` and the module's default export to its cluster. If the default export is not a machine,
+   * the node adds every machine that the module exports. Otherwise the module's other machines run only if the cluster
+   * has them already.
    */
   readonly machinesUrl?: { readonly href: string } | string | undefined;
   /**
    * With `false`, a single node runs in the caller's thread, and syncs there while the disk is fast. A lone call is
    * then faster, but a hanging disk blocks the application. A member of a larger cluster keeps its own thread.
+   *
+   * The node runs on real time, also under fake timers. If fake timers have replaced `process.nextTick` before `open`,
+   * the node gets its own thread, because sockets need that function.
    * @default true
    */
   readonly thread?: boolean | undefined;

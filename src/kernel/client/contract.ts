@@ -41,7 +41,8 @@ export const FORWARDED_FOR: unique symbol = Symbol("viewstamp.forwardedFor");
 export interface QueryOptions extends CallOptions, Pick<CommandOptions, "subject"> {
   /**
    * A `linearizable` query sees every write that completed before it. A `local` query reads the state of the connected
-   * node, which may be out of date.
+   * node, which may be out of date. That node is usually the primary, even for a backup's own handle, so a slow query
+   * still holds up writes.
    * @default "linearizable"
    */
   readonly consistency?: "linearizable" | "local";

@@ -47,7 +47,16 @@ export type ErrorCode =
   | "NoQuorum"
   /** A time limit passed. `outcomeUnknown` is true if the operation may still take effect. */
   | "Timeout"
-  /** The session has ended, and its locks are lost. */
+  /**
+   * The session has ended, and its locks are lost. A command that was never sent continues in the next session, except
+   * in these cases:
+   *
+   * - The command needs its session, as an ephemeral key does.
+   * - An earlier command has an unknown outcome.
+   * - The client has held a lock, a leadership or a job's attempt since the call began. A command of your own machine
+   *   counts as such a hold if the machine has `sessionEnded` or `notices`, extends a built-in machine, or is known to
+   *   the client only by name.
+   */
   | "SessionExpired"
   /** The lock is lost. */
   | "LockLost"
@@ -136,7 +145,10 @@ export class ViewstampError extends Error {
   readonly code: ErrorCode;
   /** Whether the operation may have taken effect, or still may. */
   readonly outcomeUnknown: boolean;
-  /** Details for programs, as plain data: for example `missing` for `NoQuorum`. */
+  /**
+   * Details for programs, as plain data: for example `missing` for `NoQuorum`, or `nodeStopped` if the handle's only
+   * node has stopped by itself. The message shows control characters as escapes, while `data` has the exact values.
+   */
   readonly data: Readonly<Record<string, unknown>>;
   /** Where the installed manual says what to do, such as `viewstamp/docs/reference/errors.md#timeout`. */
   readonly help?: string;

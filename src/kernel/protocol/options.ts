@@ -37,7 +37,7 @@ export interface TuningOptions {
   /**
    * A write needs at least this many replicas. Must agree within a cluster. Unless it is set, a view also keeps a
    * majority of the nodes as members, so that five nodes survive the loss of any two. With 1, a single lost disk can
-   * end a cluster.
+   * end a cluster. Above a majority, nothing commits if one node has lost its disk while a second is down.
    * @default 2, or 1 in a one-node cluster
    */
   readonly minCopies: number;

@@ -156,6 +156,8 @@ export interface ListenOptions {
  *
  * The `viewstamp` command dials only WebSockets. With `--data DIR`, it still reaches a node of `open` on the same host,
  * but `status --wait` fails, because it has to reach every node.
+ *
+ * A transport that wraps another must pass on `origins`, `sharesServer` and the options of `listen`.
  */
 export interface Transport {
   /** Starts a connection to `url`. Never throws: an invalid or unreachable address ends in `closed`. */
