@@ -120,7 +120,8 @@ export class Calls {
   /** Evaluates a hint of a command. `input` decodes the input, and is called only if the command has the hint. */
   hint(name: string, hint: string, input: () => unknown, session: SessionId): unknown {
     const { parts, faults } = this.#machine;
-    const evaluate = (parts.commands[name] as HintsByName | undefined)?.[hint];
+    const command: object | undefined = parts.commands[name];
+    const evaluate = (command as HintsByName | undefined)?.[hint];
     return evaluate && faults.guard(name, undefined, () => evaluate(this.#machine.view(), input(), session));
   }
 
