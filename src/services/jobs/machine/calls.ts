@@ -324,7 +324,7 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
 export interface TimelineEntry {
   /** The name that the handler gave it. */
   readonly name: string;
-  /** The call that made it. Whatever a worker of release 0.4.0 recorded is shown as a step. */
+  /** The call that made it. An entry of old data that does not record its kind is shown as a step. */
   readonly kind: "step" | "sleep" | "wait" | "child";
   /** An `open` step is in a try, or between two. In a finished job, an `open` wait was no longer needed. */
   readonly state: "open" | "done" | "failed" | "timedOut";
@@ -441,7 +441,7 @@ export interface QueueInfo {
   readonly pausedGroups?: number;
   /** When its newest retained failed job ended. */
   readonly lastFailedAt?: number | undefined;
-  /** The waiting jobs that none of its workers can run, because all are of release 0.3.0. */
+  /** The waiting jobs that need a newer release of viewstamp than any worker of this queue has. */
   readonly needNewerWorker?: number;
   /** What it counts towards the quota. */
   readonly bytes?: number;
