@@ -31,7 +31,7 @@ const { values: options } = parseArgs({
     only: { type: "string" },
   },
 });
-const PACKAGES = ["bullmq@6.9.0", "ioredis@6.2.0"];
+const PACKAGES = ["bullmq@6.9.14", "ioredis@6.2.0"];
 const IN_FLIGHT = 64;
 const data = { text: "x".repeat(100) };
 const isWanted = (row: string) => new RegExp(options.rows).test(row);

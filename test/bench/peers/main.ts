@@ -3,7 +3,7 @@
 // A figure is the median of its slices, and a ratio the median of the rounds' ratios. Above 1 ×, viewstamp is better.
 //
 //   apt-get install etcd-server zookeeper redis-server
-//   npm install --prefix FOLDER etcd3@1.1.2 node-zookeeper-client@1.1.3 ioredis@6.0.0 @sesamecare-oss/redlock@1.4.0
+//   npm install --prefix FOLDER etcd3@1.1.2 node-zookeeper-client@1.2.1 ioredis@6.2.0 @sesamecare-oss/redlock@1.4.0
 //
 //   --peers=FOLDER              has the clients; its subfolder `root` may have the Debian packages, unpacked with
 //                               `dpkg -x`

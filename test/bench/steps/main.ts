@@ -33,9 +33,9 @@ const { values: options } = parseArgs({
   },
 });
 const PACKAGES = {
-  Restate: ["@restatedev/restate-server@1.8.1", "@restatedev/restate-sdk@1.17.2"],
+  Restate: ["@restatedev/restate-server@1.8.1", "@restatedev/restate-sdk@1.18.4"],
   DBOS: ["@dbos-inc/dbos-sdk@5.3.0"],
-  BullMQ: ["bullmq@6.9.0", "ioredis@6.2.0"],
+  BullMQ: ["bullmq@6.9.14", "ioredis@6.2.0"],
   "no-thread": [],
 };
 const ONE_NODE_ONLY = ["DBOS", "BullMQ", "no-thread"];
