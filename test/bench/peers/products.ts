@@ -198,6 +198,7 @@ function zooKeeper(jar: string, load: NodeRequire): Product {
     "slf4j-nop",
     "snappy-java",
     "metrics-core",
+    "commons-io",
   ];
   const classPath = libraries.flatMap((name) => [join(jar, `../${name}.jar`), `/usr/share/java/${name}.jar`]).join(":");
   const java = ["java", "-cp", classPath];
