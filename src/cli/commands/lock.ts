@@ -57,6 +57,9 @@ export const lock: Command = {
       "the first lock, and VIEWSTAMP_TOKENS holds a JSON object with every token.",
     "After two seconds of waiting, the holder is reported on standard error. --if-available may have to ask a client " +
       "that has cached the lock; if that client is dead, this lasts until its session expires or --timeout-ms does.",
+    "The command inherits standard input, output and error. If none of them is a terminal, it has no controlling " +
+      "terminal either, so ssh or sudo cannot ask for a passphrase. It does not inherit VIEWSTAMP_SECRET or " +
+      "VIEWSTAMP_SECRET_FILE.",
     ...signalDetails,
   ],
   run,

@@ -23,6 +23,7 @@ export const steal: Command = {
     "Prints a line for each previous holder: name, mode, session, owner, age and token. A holder is notified but may " +
       "keep working for a moment; only fencing tokens stop it. The exit code is 5 if the lock is not held, or has " +
       "passed to another holder meanwhile.",
+    "The nodes do not log a steal, so keep the output if you need a record. A semaphore's permit cannot be stolen.",
   ],
   run: async (args, terminal) => {
     const [name = ""] = args.positionals;

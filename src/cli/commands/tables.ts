@@ -31,6 +31,9 @@ export const tables: Command = {
   details: [
     "This needs the admin right, because it bypasses the machine's queries. Rows are read in pages, so a long list " +
       "is not a snapshot of one moment. The exit code is 5 if the table does not exist.",
+    "A row larger than --max-body-bytes of the nodes is shown with its size only.",
+    "An index is listed as MACHINE.TABLE.INDEX. It shows its table's rows in its own order, under keys of the form " +
+      `[parts, key]. For an index, --from takes such a key, or only parts, as in '["ada"]'.`,
   ],
   run,
 };

@@ -4,7 +4,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { PAGE, withRoutes } from "../../../scripts/http-routes.ts";
 import { openApi } from "../../../src/hosting/http/api/openapi.ts";
+import { DESCRIPTIONS } from "../../../src/hosting/http/api/openapi-text.ts";
 import { root } from "../../runtimes.ts";
 
 /** The paths at which `now` differs other than by additions or in prose. A list of required fields may not grow. */
@@ -21,6 +23,16 @@ test("the document only adds to the released one", () => {
   // A job's retry options have no default, because a generated client would send it and override the queue's policy.
   const found = breaks(released, openApi()).filter((path) => !/\.(attempts|backoffMs)\.default$/.test(path));
   assert.equal(found, []);
+});
+
+test("the manual's table of routes is current", () => {
+  const page = readFileSync(PAGE, "utf8");
+  assert.fixture(page, withRoutes(page), "run node -C viewstamp-source scripts/http-routes.ts");
+});
+
+test("every description belongs to an operation", () => {
+  const text = JSON.stringify(openApi());
+  assert.equal(Object.keys(DESCRIPTIONS).filter((id) => !text.includes(`"operationId":"${id}"`)), []);
 });
 
 test("no list of required fields is empty, which validators refuse", () => {

@@ -1,6 +1,6 @@
 /**
  * The route `/v1/batch`: several calls in one request, each with its own rights, idempotency key and reply
- * (docs/reference/http-api.md#batches).
+ * (docs/reference/http-api.md#routes).
  * @module
  */
 import { quoted } from "../../../kernel/auth/rights.ts";

@@ -6,6 +6,7 @@
 import { BATCH_REPLY_TYPE, MAX_BATCH_CALLS } from "../../../kernel/client/http/batches.ts";
 import { MAX_COMMIT_ITEMS } from "../../../services/commit/calls.ts";
 import { STATUSES } from "../../../services/common/http-statuses.ts";
+import { MAX_ACKS } from "../../../services/gateway/calls.ts";
 import { type CallName, JOB_CALLS } from "../../../services/jobs/machine/call-table.ts";
 import { BULK_STATES, OBSTACLES } from "../../../services/jobs/machine/controls.ts";
 import { JOB_STATES, MAX_BATCH } from "../../../services/jobs/machine/limits.ts";
@@ -15,6 +16,7 @@ import { schemaOf } from "../../../services/jobs/machine/schemas.ts";
 import { ANY_VALUE, type Json, jsonSchemaOf } from "./json-schema.ts";
 import { DEFAULT_TTL_MS, LOCK_OPTIONS } from "./leases.ts";
 import { DEFAULT_LIMIT, MAX_LIMIT } from "./lock-list.ts";
+import { DESCRIPTIONS, OVERVIEW } from "./openapi-text.ts";
 
 const TEXT = { type: "string" };
 const WHOLE = { type: "integer", format: "int64", minimum: 0 };
@@ -61,8 +63,7 @@ export function openApi(): Json {
     info: {
       title: "viewstamp",
       version: "1",
-      description:
-        "Keys, locks, jobs and machine calls. Any node serves any request. With Accept: */*;cluster=ID, a node of another cluster answers 409 Misdirected.",
+      description: OVERVIEW,
     },
     // Relative to this document, so it also holds under the path of a node's address.
     servers: [{ url: ".." }],
@@ -128,7 +129,7 @@ function keyPaths(): Json {
       }),
     },
     "/v1/watch": {
-      get: operation("watchKeys", "Watch keys, as the server-sent events snapshot, changes and error", [], {
+      get: operation("watchKeys", "Watch the keys under a prefix", [], {
         parameters: [
           prefix,
           parameter("query", "after", WHOLE, "Resumes after this version."),
@@ -190,7 +191,7 @@ function lockPaths(): Json {
     },
     "/v1/leases/{lease}": {
       parameters: [parameter("path", "lease", TEXT, "The id of the lease.")],
-      put: operation("renewLease", "Renew a lease; 404 once it is lost", [], {
+      put: operation("renewLease", "Renew a lease", [], {
         ok: { ...json(object({ ttlMs: WHOLE }, { token: TOKEN })), headers: DRIFT },
       }),
       delete: operation("releaseLease", "End a lease, with its lock and keys", WRITE_ERRORS, {
@@ -256,7 +257,7 @@ function jobPaths(): Json {
       }),
     },
     "/v1/watch/job": {
-      get: operation("watchJob", "Follow a job to its end, as the server-sent events job and error", [], {
+      get: operation("watchJob", "Watch a job until it ends", [], {
         parameters: [
           { ...parameter("query", "queue", TEXT, "The queue's name."), required: true },
           { ...parameter("query", "id", TEXT, "The job's id."), required: true },
@@ -265,7 +266,7 @@ function jobPaths(): Json {
       }),
     },
     "/v1/watch/stream": {
-      get: operation("readStream", "Follow a job's stream to its end, as server-sent events", [], {
+      get: operation("readStream", "Read the values that a job streams", [], {
         parameters: [
           { ...parameter("query", "queue", TEXT, "The queue's name."), required: true },
           { ...parameter("query", "id", TEXT, "The job's id."), required: true },
@@ -338,12 +339,12 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     retryAll: ["Retry a batch of jobs", WHOLE],
     cancelAll: ["Cancel a batch of jobs", WHOLE],
     prune: ["Delete a batch of finished jobs", WHOLE],
-    retryMatching: ["Retry a batch of the jobs that matched at the first call", matched],
-    cancelMatching: ["Cancel a batch of the jobs that matched at the first call", matched],
-    pruneBatch: ["Delete a batch of the jobs that had ended at the first call", matched],
-    configure: ["Set limits; null removes one", limits],
-    pause: ["Pause the queue of this name", FLAG],
-    resume: ["Resume the queue of this name", FLAG],
+    retryMatching: ["Retry matching jobs, a page at a time", matched],
+    cancelMatching: ["Cancel matching jobs, a page at a time", matched],
+    pruneBatch: ["Delete finished jobs, a page at a time", matched],
+    configure: ["Change a queue's settings; null removes one", limits],
+    pause: ["Pause a queue", FLAG],
+    resume: ["Resume a queue", FLAG],
     pauseGroup: ["Pause one group of a queue", FLAG],
     resumeGroup: ["Resume one group of a queue", FLAG],
     schedule: null,
@@ -362,8 +363,8 @@ function jobCallDescriptions(): Record<CallName, readonly [summary: string, repl
     part: null,
     get: ["Read a job; null if there is none", { ...jobSchema(), nullable: true }],
     list: ["List jobs, a page at a time", page("jobs", { $ref: "#/components/schemas/Job" })],
-    counts: ["Count the jobs of the queue of this name", countsOf(JOB_STATES)],
-    queue: ["Read the queue of this name; null if there is none", { ...queue, nullable: true }],
+    counts: ["Count a queue's jobs by state", countsOf(JOB_STATES)],
+    queue: ["Read a queue; null if there is none", { ...queue, nullable: true }],
     queues: ["List queues, a page at a time", page("items", queue)],
     workers: ["List a queue's workers, a page at a time", page("items", worker)],
     pausedGroups: ["List a queue's paused groups, a page at a time", page("items", object({ name: TEXT }))],
@@ -430,7 +431,7 @@ function callPaths(): Json {
   };
   return {
     "/v1/machines/{machine}/{call}": {
-      post: operation("callMachine", "Call a command or query", [...WRITE_ERRORS, 409, 413, 507], {
+      post: operation("callMachine", "Call a command or query of any machine", [...WRITE_ERRORS, 409, 413, 507], {
         parameters: [
           parameter("path", "machine", TEXT, "The machine's name."),
           parameter("path", "call", TEXT, "The name of the command or query."),
@@ -477,7 +478,8 @@ function retryParameters(): Json[] {
       "header",
       "Idempotency-Key",
       { ...TEXT, minLength: 1, maxLength: 255 },
-      "The write runs once under this key.",
+      "The write runs once under this key, which belongs to the credential's subject. A request that is refused " +
+"before it runs, for example for its rights or its input, does not use up the key.",
     ),
     parameter(
       "header",
@@ -485,7 +487,10 @@ function retryParameters(): Json[] {
       { type: "integer", minimum: 1000, maximum: 3_600_000, default: 300_000 },
       "How long the answer is given again.",
     ),
-    parameter("header", "Idempotency-Ack", TEXT, "Earlier keys whose answers have arrived: KEY[;only-attempt], ..."),
+    parameter("header", "Idempotency-Ack", TEXT, `Up to ${MAX_ACKS} earlier keys whose answers have arrived, percent-encoded: KEY[;only-attempt], ... ` +
+"The cluster drops those answers, and a late attempt gets 422 without running. With ;only-attempt the cluster " +
+"also forgets the key, so a late attempt would run again: use it only if neither you nor a proxy sent the " +
+"request twice. The response header Viewstamp-Answer: stored confirms the acknowledgements."),
   ];
 }
 
@@ -495,7 +500,8 @@ function operation(operationId: string, summary: string, errors: number[], { ok,
     status === 304 ? { description: "Not modified." } : { $ref: `#/components/responses/Error${status}` },
   ]);
   const responses = { 200: { description: "Success.", ...ok }, ...Object.fromEntries(failures) };
-  return { operationId, summary, ...rest, responses };
+  const description = DESCRIPTIONS[operationId];
+  return { operationId, summary, ...(description !== undefined && { description }), ...rest, responses };
 }
 
 function errorResponse(status: number): Json {

@@ -1,5 +1,5 @@
 /**
- * What the edge client and the route `/v1/batch` agree on (docs/reference/http-api.md#batches).
+ * What the edge client and the route `/v1/batch` agree on (docs/reference/http-api.md#routes).
  * @module
  */
 
