@@ -32,7 +32,10 @@ test("the manual's table of routes is current", () => {
 
 test("every description belongs to an operation", () => {
   const text = JSON.stringify(openApi());
-  assert.equal(Object.keys(DESCRIPTIONS).filter((id) => !text.includes(`"operationId":"${id}"`)), []);
+  assert.equal(
+    Object.keys(DESCRIPTIONS).filter((id) => !text.includes(`"operationId":"${id}"`)),
+    [],
+  );
 });
 
 test("no list of required fields is empty, which validators refuse", () => {

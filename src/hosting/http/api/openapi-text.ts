@@ -57,7 +57,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
     "request does not queue, but waits for up to 2 seconds if a client has the lock cached. A grant that had to wait " +
     "has the header Viewstamp-Waited: true. Retries under one Idempotency-Key share one place in the queue, and when " +
     "the waitMs of one of them is up, the wait ends for all. steal works only in exclusive mode.",
-  stealLock: "The caller needs the admin right. The next waiter gets the lock. stolen is false if no holder has the token.",
+  stealLock:
+    "The caller needs the admin right. The next waiter gets the lock. stolen is false if no holder has the token.",
   createLease:
     "The caller needs the right to write some key. A lease may have any number of keys. At maxSessions leases, the " +
     "answer is 507 QuotaExceeded.",

@@ -479,7 +479,7 @@ function retryParameters(): Json[] {
       "Idempotency-Key",
       { ...TEXT, minLength: 1, maxLength: 255 },
       "The write runs once under this key, which belongs to the credential's subject. A request that is refused " +
-"before it runs, for example for its rights or its input, does not use up the key.",
+        "before it runs, for example for its rights or its input, does not use up the key.",
     ),
     parameter(
       "header",
@@ -487,10 +487,15 @@ function retryParameters(): Json[] {
       { type: "integer", minimum: 1000, maximum: 3_600_000, default: 300_000 },
       "How long the answer is given again.",
     ),
-    parameter("header", "Idempotency-Ack", TEXT, `Up to ${MAX_ACKS} earlier keys whose answers have arrived, percent-encoded: KEY[;only-attempt], ... ` +
-"The cluster drops those answers, and a late attempt gets 422 without running. With ;only-attempt the cluster " +
-"also forgets the key, so a late attempt would run again: use it only if neither you nor a proxy sent the " +
-"request twice. The response header Viewstamp-Answer: stored confirms the acknowledgements."),
+    parameter(
+      "header",
+      "Idempotency-Ack",
+      TEXT,
+      `Up to ${MAX_ACKS} earlier keys whose answers have arrived, percent-encoded: KEY[;only-attempt], ... ` +
+        "The cluster drops those answers, and a late attempt gets 422 without running. With ;only-attempt the cluster " +
+        "also forgets the key, so a late attempt would run again: use it only if neither you nor a proxy sent the " +
+        "request twice. The response header Viewstamp-Answer: stored confirms the acknowledgements.",
+    ),
   ];
 }
 
