@@ -385,6 +385,9 @@ export interface MachineParts<State, Notice, Previous> {
   /**
    * Figures for `status` and `/metrics`, such as the size of a table and its limit. Must be quick and change nothing.
    * Nodes always pass `ctx`, for figures such as an age.
+   *
+   * A name has up to 64 letters, digits, `_` and `.`. Values and limits must be finite and not negative. If the
+   * function throws or returns an invalid gauge, the machine's own gauges are left out and the node logs a warning.
    */
   readonly gauges?: (state: State, ctx?: QueryContext) => readonly Gauge[];
   /**
