@@ -169,29 +169,19 @@ const CLAIMS = {
     says`| backups in progress | ${src("kernel/rsm/snapshots/exports")("MAX_EXPORTS")} |`,
     says`| HTTP calls in flight… | ${src("hosting/http/api/upstream")("MAX_OUTSTANDING")} |`,
     says`if you use dates | ${src("kernel/rsm/calendar/agreement")("AGREEMENT_MS")} |`,
+
+    says`| a lease's ttlMs | ${leases("DEFAULT_TTL_MS")} by default`,
+    says`waitMs | 0 by default, and at most ${leases("MAX_WAIT_MS")} |`,
+    says`even with waitMs: 0 | ${leases("CACHE_ANSWER_MS")} |`,
+    says`| an idempotency key | ${src("hosting/http/api/answer-budget")("MAX_KEY_LENGTH")} characters`,
+    says`headers of a request | ${constantsOf("transports/websocket/listener.ts")("MAX_HEADER_BYTES")} |`,
+    says`or prune changes | ${jobs("MAX_BATCH")} |`,
   ],
   "reference/errors": [says`refuses to run it for ${src("kernel/rsm/reads/slow-queries")("FORGET_MS")}.`],
-  "reference/metrics": [
-    says`| locks.once_claims |…| ${maxOnceClaims} |`,
-    says`| locks.flights |…| ${flights("MAX_FLIGHTS")} |`,
-    says`| viewstampJobs.queues |…| ${jobs("MAX_QUEUES")} |`,
-    says`| viewstampJobs.schedules |…| ${jobs("MAX_SCHEDULES")} |`,
-    says`The first ${src("hosting/http/queue-metrics")("MAX_LABELLED_QUEUES")} queues`,
-  ],
+  "reference/metrics": [says`The first ${src("hosting/http/queue-metrics")("MAX_LABELLED_QUEUES")} queues`],
   "reference/http-api": [
-    says`and up to ${jobs("MAX_BATCH")} jobs`,
-    says`changes up to ${jobs("MAX_BATCH")} jobs`,
-    says`| ttlMs | ${leases("DEFAULT_TTL_MS")} |…(${core.minSessionTtlMs}) to maxSessionTtlMs (${core.maxSessionTtlMs})`,
-    says`in the queue, up to ${leases("MAX_WAIT_MS")}.…for up to ${leases("CACHE_ANSWER_MS")},`,
     says`the same answer again for ${src("hosting/http/api/caller")("KEY_TTL_MS")},`,
-    says`A key has 1 to ${src("hosting/http/api/answer-budget")("MAX_KEY_LENGTH")} characters`,
-    says`the headers together exceed ${constantsOf("transports/websocket/listener.ts")("MAX_HEADER_BYTES")}.`,
     says`did not answer within ${src("hosting/http/api/upstream")("TIMEOUT_MS")}.`,
-    says`stays open between requests for ${webSocket("idleTimeoutMs")} (`,
-  ],
-  "reference/cli": [
-    says`| (none) | Default ${src("cli/connection")("DEFAULT_TIMEOUT_MS")}; ${src("cli/commands/status")("NODE_TIMEOUT_MS")} for status`,
-    says`--nodes N (1 to ${src("cli/commands/dev")("MAX_NODES")},`,
   ],
 };
 
