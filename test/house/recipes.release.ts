@@ -31,7 +31,7 @@ const AFTER_OUTAGE = {
   runOnce: /sent/,
   "kv.watch(": /the configuration is/,
   "count.live(": /\d/,
-  "results.live(": /tea: 1/,
+  "results.store(": /tea: 1/,
   "client.borrow": /the ticket is yours/,
 };
 
