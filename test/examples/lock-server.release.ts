@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { isShownBy } from "../house/samples.ts";
 import { readFile } from "../house/source.ts";
 import { Project } from "../package/project.ts";
-import { copyLockServer } from "./lock-server.ts";
+import { copyLockServer, withPatientClient } from "./lock-server.ts";
 
 const project = new Project();
 project.installPackage();
@@ -56,6 +56,7 @@ for (const runtime of ["node", "bun", "deno"] as const) {
 
 test("without a cluster, the client says so and exits with 1", async () => {
   using example = await copyLockServer(project, "node");
+  example.write("client.mjs", readFile("examples/lock-server/client.mjs"));
   assert.is(await example.start("client.mjs", "ada").exited(), 1);
   await example.untilPrinted("ada: I cannot connect");
 });
@@ -64,7 +65,7 @@ test("the README's client takes a lock", async () => {
   using example = await copyLockServer(project, "node");
   for (const id of "abc") example.start("server.mjs", id);
   const [, code] = /```js\n(.*?)```/s.exec(readFile("README.md"));
-  example.write("readme.mjs", code);
+  example.write("readme.mjs", withPatientClient(code));
   assert.match(example.run("readme.mjs"), /^deploying with fencing token \d+$/m);
 });
 

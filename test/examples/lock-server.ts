@@ -3,13 +3,21 @@ import { once } from "node:events";
 import { cpSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import * as assert from "uvu/assert";
+import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { until } from "../harness/until.ts";
-import { within } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import type { Project } from "../package/project.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
-/** Copies examples/lock-server/ into a project that has the package. Only its ports are changed. */
+/** On a slow machine, a start or a failover outlasts a client's default timeout, and its session too. */
+export function withPatientClient(code: string): string {
+  assert.match(code, "connectLocks({");
+  return code.replace("connectLocks({", `connectLocks({ ...${JSON.stringify(PATIENT_CLIENT)},`);
+}
+
+/** Copies examples/lock-server/ into a project that has the package. Only ports and the client's timeouts change. */
 export async function copyLockServer(project: Project, runtime: "node" | "bun" | "deno") {
   const folder = mkdtempSync(join(project.folder, runtime));
   const ports = await freePorts(3);
@@ -20,12 +28,14 @@ export async function copyLockServer(project: Project, runtime: "node" | "bun" |
     );
   cpSync(join(root, "examples/lock-server/"), folder, { recursive: true, filter: (path) => !path.endsWith("data") });
   write("cluster.mjs", readFileSync(join(folder, "cluster.mjs"), "utf8"));
+  write("client.mjs", withPatientClient(readFileSync(join(folder, "client.mjs"), "utf8")));
 
   const [binary] = getRuntime(runtime).command;
   const flags = runtime === "deno" ? ["run", "-A"] : [];
   const children: ChildProcess[] = [];
   const printed: string[] = [];
   const address = `127.0.0.1:${ports[1]}`;
+  const access = ["--cluster", address, "--timeout-ms", `${HANG_MS}`];
 
   return {
     folder,
@@ -34,7 +44,7 @@ export async function copyLockServer(project: Project, runtime: "node" | "bun" |
     printed,
     write,
     run: (file: string) => project.run(binary, [...flags, file], folder),
-    cli: (...args: string[]) => project.node("node_modules/viewstamp/dist/entry/cli.js", ...args, "--cluster", address),
+    cli: (...args: string[]) => project.node("node_modules/viewstamp/dist/entry/cli.js", ...args, ...access),
     start(file: string, name: string) {
       const child = spawn(binary, [...flags, file, name], {
         cwd: folder,
