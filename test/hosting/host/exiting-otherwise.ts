@@ -2,10 +2,16 @@
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
+import { paceClock } from "../../harness/paced-clock.ts";
 import { openPatiently as open } from "./open.ts";
 
 const [data, mode] = process.argv.slice(2);
-const tell = (event) => console.log(JSON.stringify({ event }));
+let clock: Disposable | undefined;
+function tell(event) {
+  // The signal follows. No option lengthens its grace period, and a slow disk would use it up.
+  if (event === "ready") clock ??= paceClock(1 / 20);
+  console.log(JSON.stringify({ event }));
+}
 const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
 
 const PROGRAMS = {

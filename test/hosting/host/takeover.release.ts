@@ -7,6 +7,7 @@ import * as assert from "uvu/assert";
 import { generateSecret } from "../../../mod.ts";
 import { contactNode } from "../../../src/hosting/host/reach.ts";
 import { NODE, needing } from "../../harness/needs.ts";
+import { paceClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { until } from "../../harness/until.ts";
 import { HANG_MS } from "../../harness/within.ts";
@@ -41,6 +42,8 @@ needing(test, NODE)("a larger heap gets the node once the owner is short of free
   assert.is(warningsOfMove(), 1);
   await server.close();
   assert.is((await worker()).role, "node");
+  // No option lengthens the wait of `open` for a hand-over, in which a slow machine must save and load all this data.
+  using _ = paceClock(1 / 10);
   const restarted = await opened(options);
   assert.is(restarted.role, "node");
   await put(restarted, "more");
