@@ -9,6 +9,8 @@ import { replicated } from "../../src/kernel/machine/replicated.ts";
 import { systemMachine } from "../../src/kernel/machine/system.ts";
 import { featureLevel, NEWEST_FEATURE_LEVEL } from "../../src/kernel/protocol/machine-versions.ts";
 import { ReplicatedState } from "../../src/kernel/rsm/state/state.ts";
+import { systemEnvironment } from "../../src/kernel/time/environment.ts";
+import { onPacedClock } from "../harness/paced-clock.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
@@ -20,7 +22,11 @@ const PROGRAM = "test/kernel/counter.ts";
 const outfile = join(bundleFolder(), "counter.mjs");
 const options = { ...FOR_NODE, packages: "bundle", minify: true, metafile: true };
 const { metafile } = await build({ ...options, entryPoints: [PROGRAM], outfile });
-const { startCounters } = await import(pathToFileURL(outfile).href);
+const { startCounters, systemEnvironment: bundledEnvironment } = await import(pathToFileURL(outfile).href);
+
+// The bundle has its own copy of the clock.
+onPacedClock(test);
+test.before(() => void Object.assign(bundledEnvironment, systemEnvironment));
 
 /** Unlike a status, a backup shows the version of the system machine. */
 function levelOf({ at, chunks }) {

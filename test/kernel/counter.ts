@@ -8,6 +8,8 @@ import { memoryStorage } from "../../src/kernel/storage/memory.ts";
 import { systemEnvironment } from "../../src/kernel/time/environment.ts";
 import { memory, memoryNetwork } from "../../transports/memory.ts";
 
+export { systemEnvironment };
+
 const TIMEOUT_MS = 180_000;
 
 /** A `step` other than 1 makes a replica compute other results. */

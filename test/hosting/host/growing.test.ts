@@ -1,11 +1,13 @@
 import { cpSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { sample } from "../../harness/seeds.ts";
 import { until } from "../../harness/until.ts";
 import { closeAll, clusterOf, hasMembers, newDirectory, openedHere as node } from "./support.ts";
 
+onPacedClock(test);
 test.after.each(closeAll);
 
 async function usedDirectory() {

@@ -12,12 +12,14 @@ import { builtInMachines } from "../../../src/hosting/host/machines.ts";
 import { makeApp } from "../../../src/hosting/setup/app-client.ts";
 import { fileStorage } from "../../../src/kernel/storage/file.ts";
 import { DRAINING_LOCK } from "../../../src/services/app/shutdown.ts";
+import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { until } from "../../harness/until.ts";
 import { HANG_MS } from "../../harness/within.ts";
 import { counter } from "./counter.ts";
 import { closeAll, clusterOf, newDirectory, opened, openedHere, withVariables } from "./support.ts";
 
+onPacedClock(test);
 test.after.each(closeAll);
 
 test("a single node has no port, and keeps its data", async () => {

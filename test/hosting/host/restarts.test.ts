@@ -5,10 +5,12 @@ import * as v from "valibot";
 import { verified } from "../../../src/cli/commands/log.ts";
 import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
+import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { until } from "../../harness/until.ts";
 import { closeAll, clusterOf, newDirectory, opened } from "./support.ts";
 
+onPacedClock(test);
 test.after.each(closeAll);
 
 /** `add` has no reply, so nothing shows that a replay with another `factor` differs. */

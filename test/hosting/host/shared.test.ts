@@ -23,6 +23,7 @@ import { holderOf } from "../../../src/kernel/storage/file/lock.ts";
 import { placeOf, thisProcess } from "../../../src/kernel/storage/file/owner.ts";
 import { webSocket } from "../../../transports/websocket.ts";
 import { LINUX, needing } from "../../harness/needs.ts";
+import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { until } from "../../harness/until.ts";
 import { settled } from "../../harness/virtual-clock.ts";
@@ -31,6 +32,7 @@ import { closeAll, clusterOf, newDirectory, openedHere as opened } from "./suppo
 
 const listeners = [];
 const { error: printError } = console;
+onPacedClock(test);
 test.after.each(async () => {
   await Promise.all([closeAll(), ...listeners.splice(0).map((one) => one.close())]);
   console.error = printError;

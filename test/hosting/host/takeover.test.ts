@@ -17,6 +17,7 @@ import { recordGuard } from "../../../src/kernel/storage/file/secured.ts";
 import { callAsync } from "../../../src/kernel/storage/steps.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 import { LINUX, needing, PATCHABLE_FS, POSIX, ROOT } from "../../harness/needs.ts";
+import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { sample } from "../../harness/seeds.ts";
 import { until } from "../../harness/until.ts";
@@ -25,6 +26,7 @@ import { closeAll, clusterOf, newDirectory, openedHere as opened, opened as open
 
 const [secret, other] = [generateSecret(), generateSecret()];
 
+onPacedClock(test);
 test.after.each(endAll);
 
 test("a worker without the secret opens no port, and hands the node back to the server", async () => {
