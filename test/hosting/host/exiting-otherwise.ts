@@ -6,12 +6,7 @@ import { paceClock } from "../../harness/paced-clock.ts";
 import { openPatiently as open } from "./open.ts";
 
 const [data, mode] = process.argv.slice(2);
-let clock: Disposable | undefined;
-function tell(event) {
-  // The signal follows. No option lengthens its grace period, and a slow disk would use it up.
-  if (event === "ready") clock ??= paceClock(1 / 20);
-  console.log(JSON.stringify({ event }));
-}
+const tell = (event) => console.log(JSON.stringify({ event }));
 const aborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
 
 const PROGRAMS = {
@@ -136,6 +131,8 @@ const PROGRAMS = {
   },
   async "opens after the signal"() {
     const first = await open({ data: `${data}-first`, exitOnStop: true });
+    // No option lengthens the grace period of a signal, and a slow machine would use it up for the second open.
+    paceClock(1 / 10);
     await first.locks.request("a", async (lock) => {
       tell("ready");
       await aborted(lock);
