@@ -185,6 +185,8 @@ export interface QueryDeclaration<Parsed> {
    * The names that the call touches, which are checked against the caller's credential. With an empty list, any
    * authenticated client may make a query, and any client that may write some name of the machine a command.
    *
+   * Nothing checks that the handler uses only these names, so list everything that the call changes or returns.
+   *
    * Use `names: () => []` for a call that touches only the data of `ctx.subject`, or for a query that filters a listing
    * with `ctx.mayRead`.
    *
@@ -441,7 +443,8 @@ export interface MachineParts<State, Notice, Previous> {
    *
    * If it throws, the cluster stays at the previous version with its state unchanged, and each replica's observer
    * receives the error. Fix it under the same version number and restart the nodes one by one. A replica that starts
-   * from a snapshot also runs it on a copy of its state, and takes part in no upgrade if that fails.
+   * from a snapshot also runs it on a copy of its state, and takes part in no upgrade if that fails. The replica
+   * needs memory for both the state and the copy, but tables that `migrate` leaves unchanged are not copied.
    *
    * The result must have every table that this version's `init` creates, or the cluster stays at the previous version.
    * Rewriting a table blocks each node twice, first for a trial and then for the upgrade. If `migrate` writes to a

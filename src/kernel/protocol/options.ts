@@ -95,6 +95,9 @@ export interface TuningOptions {
    * The quota on the estimated memory of the machines' state, including byte arrays outside the heap. At the quota,
    * commands that can grow the state fail with `QuotaExceeded`. The smallest value in the cluster applies. Without
    * this option, jobs and long values have a larger budget, which follows the container's memory.
+   *
+   * Use this option only to lower the quota. A value far above the default lets keys overflow the heap, which kills
+   * the process.
    * @default a quarter of the heap limit
    */
   readonly maxStateBytes?: number | undefined;
