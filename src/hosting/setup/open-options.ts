@@ -42,6 +42,9 @@ export interface OpenOptions<Machines extends readonly AnyMachine[] = readonly A
    * only paused, as in a debugger, nothing takes over, and calls wait. With `exitOnStop`, a stopping process keeps the
    * node up for the other processes that are stopping too.
    *
+   * A process that takes over must first load the data. If loading takes longer than `sessionTtlMs`, the other
+   * processes lose their locks, so raise that option if you have a lot of data.
+   *
    * If the processes' options differ, as during a deploy, these rules apply:
    *
    * - The node moves to a process that has all its current settings and offers more: a port, a secret or a larger

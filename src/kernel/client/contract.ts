@@ -50,7 +50,10 @@ export interface QueryOptions extends CallOptions, Pick<CommandOptions, "subject
 
 /** The options of a live query or a watch. */
 export interface LiveOptions {
-  /** Ends the iteration, without an error, when it aborts. */
+  /**
+   * Ends the iteration, without an error, when it aborts. Always pass a signal if the loop is inside your own async
+   * generator, because closing that generator does not interrupt the wait for the next change.
+   */
   readonly signal?: AbortSignal | undefined;
   /**
    * The iteration throws `Timeout` when no primary has answered for this many milliseconds. A result that stays the

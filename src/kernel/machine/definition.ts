@@ -330,6 +330,9 @@ export interface MachineParts<State, Notice, Previous> {
    * Adding, changing or removing one needs a new version. The nodes build a new index in slices before they switch. An
    * index is kept if its function is the very same as in `previous`.
    *
+   * If you edit an index's function without a new version, and the edit affects a stored row, the node refuses to start
+   * and names the index.
+   *
    * To change an index, write a new function and leave the old one as it is. If a new function throws for a row, or the
    * new indexes exceed the quota, the old version keeps running and `status` says why. Fix the cause, and restart the
    * nodes one by one.
@@ -382,6 +385,8 @@ export interface MachineParts<State, Notice, Previous> {
    * - The last `tick` threw, or left the deadline in the past because it does its work in parts.
    * - The tick is waiting because the machine's `queues` are full.
    * - A command of the same millisecond set a deadline that had already passed.
+   *
+   * So a command that must never be late, such as a bid in an auction, should also compare the time itself.
    */
   readonly tick?: (state: State, ctx: StepContext) => void;
   /**

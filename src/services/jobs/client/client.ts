@@ -422,6 +422,9 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    * that queue. Returns the names of the deleted schedules. If an entry is invalid, or another queue has its name,
    * nothing changes. The call waits through an outage, as `schedule` does.
    *
+   * During a rolling deploy, an old instance that restarts declares its old schedules again. The next start of a new
+   * instance restores the new ones.
+   *
    * A renamed schedule counts as new, so it does not catch up on the slots that it missed under its old name. Still,
    * rename a schedule when you move it to another queue. Otherwise the old code's call rejects after a rollback.
    *

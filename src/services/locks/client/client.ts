@@ -304,6 +304,9 @@ export class LockClient {
    * Returns a semaphore that allows `permits` (1 to 4096) concurrent holders across the cluster. Nothing is sent until
    * a permit is requested.
    *
+   * All clients must pass the same `permits`. While the semaphore is in use, a request with a different number rejects
+   * with `InvalidOptions`.
+   *
    * @example
    * ```ts
    * await using permit = await locks.semaphore("uploads", 4).acquire();
