@@ -155,6 +155,31 @@ check("a commit whose check fails rejects with Conflict, and writes nothing", as
   assert.is(await app.kv.get("k"), undefined);
 });
 
+for (const [when, after] of Object.entries({ "at once": nothing, "after a step": (job) => job.step("a", nothing) }))
+  for (const [request, code] of [
+    [{ checks: [{ key: "k", version: 7 }], writes: [{ key: "k", value: "v" }] }, "Conflict"],
+    [{ writes: [{ key: "k", value: "v" }], chekcs: [] }, "InvalidOptions"],
+  ])
+    check(`a commit without await fails with ${code} if the handler returns ${when}`, async ({ app, run, errors }) => {
+      const { state } = await run(
+        async (job) => {
+          job.commit(request);
+          await after(job);
+        },
+        { attempts: 1 },
+      );
+      assert.equal([state, codesOf(errors), await app.kv.get("k")], ["failed", [code], undefined]);
+    });
+
+check("a commit without await ends the job with its writes and its result", async ({ app, run, errors }) => {
+  const { state, result } = await run((job) => {
+    job.step("a", nothing);
+    job.commit({ writes: [{ key: "k", value: "v" }], result: "committed" });
+    return "returned";
+  });
+  assert.equal([state, result, (await app.kv.get("k")).value, errors], ["done", "committed", "v", []]);
+});
+
 for (const [what, call] of Object.entries({
   "a sleep": (job) => job.sleep("rest", MINUTE),
   "a wait": (job) => job.waitFor("answer"),

@@ -176,9 +176,11 @@ export class Attempt implements AttemptControl {
       const result = await (this.#span === undefined ? run() : this.#span.within(run));
       this.#handlerEnded();
       const steps = this.#run.finish(result);
+      const commits = this.isLive ? this.#calls?.unusedCommits() : undefined;
+      const rest = commits === undefined ? steps : Promise.all([steps, commits]);
       // Whatever still runs may change the result.
-      const returned = (steps ?? this.#run.link?.sending) === undefined ? result : copyOf(result);
-      if (steps !== undefined) await steps;
+      const returned = (rest ?? this.#run.link?.sending) === undefined ? result : copyOf(result);
+      if (rest !== undefined) await rest;
       if (this.#state === "stopping") await new Promise<void>((resolve) => this.#run.stop(resolve));
       this.#run.succeed();
       // A child that the handler has not awaited is still added.

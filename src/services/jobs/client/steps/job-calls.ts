@@ -35,6 +35,7 @@ import { type Captured, capture, captureAny } from "../values.ts";
 import type { RunningJob, StepOptions, StreamSource, UndoOptions } from "../work-types.ts";
 import { encodedCommand } from "./machine-call.ts";
 import { quotaRefusalIn, retryForQuota } from "./quota-wait.ts";
+import { WatchedPromise } from "./races.ts";
 import type { StepRun } from "./run.ts";
 import type { Step, Undo } from "./step-records.ts";
 import { Streams } from "./streaming.ts";
@@ -46,6 +47,7 @@ const CALLABLE = "a client's method that sends one command, such as app.machines
 /** A debounced job can stand for the calls of several parents. */
 const CHILD_OPTIONS = [...JOB_OPTIONS.filter((name) => name !== "debounce"), ...UNDO_OPTIONS];
 
+type CommitRequest = NonNullable<Parameters<RunningJob["commit"]>[0]>;
 type AnyStepOptions = StepOptions & UndoOptions<never> & Pick<Step, "timeLimitMs">;
 
 export class JobCalls {
@@ -55,6 +57,8 @@ export class JobCalls {
   readonly #run: StepRun;
   #streams: Streams | undefined;
   #versions: Map<string, Promise<unknown>> | undefined;
+  /** The handler's commits, without those that it had used when it made the last one. */
+  #commits: WatchedPromise<Committed>[] = [];
 
   constructor(attempt: AttemptControl, run: StepRun) {
     this.#attempt = attempt;
@@ -146,7 +150,23 @@ export class JobCalls {
     });
   }
 
-  async commit(request: Parameters<RunningJob["commit"]>[0] = {}): Promise<Committed> {
+  commit(request: CommitRequest = {}): Promise<Committed> {
+    const committed = this.#commit(request);
+    // The attempt no longer looks at a commit that comes after the handler's end, so its failure must stay unhandled.
+    if (!this.#attempt.isHandlerRunning) return committed;
+    const promise = new WatchedPromise<Committed>((resolve, reject) => void committed.then(resolve, reject));
+    promise.markHandled();
+    this.#commits = [...this.#commits.filter(({ isUsed }) => !isUsed), promise];
+    return promise;
+  }
+
+  /** Settles like the commits that lack an `await`. Were one to fail unseen, the job would end without its writes. */
+  unusedCommits(): Promise<unknown> | undefined {
+    const unused = this.#commits.filter(({ isUsed }) => !isUsed);
+    return unused.length === 0 ? undefined : Promise.all(unused);
+  }
+
+  async #commit(request: CommitRequest): Promise<Committed> {
     checkOption(typeof request === "object" && request !== null, "the commit", "an object", request);
     refusePromise(request, "commit");
     const { result, holding, ...effects } = request;
