@@ -93,6 +93,9 @@ export interface CommandContext extends StepContext {
    *
    * The subject is stored in the log, so a replay gets the same one. A command from `job.call` has the worker's
    * subject, unless the call passes `subject`. On a node without a secret, credentials give no subject.
+   *
+   * The field is not enumerable, so that logging the context does not read it. To wrap a handler, pass `ctx` itself:
+   * a copy such as `{ ...ctx }` has no subject.
    */
   readonly subject?: string | undefined;
 }
