@@ -1,5 +1,6 @@
 /**
  * Controls a command on Windows, which has no signals between processes: a command can only be terminated.
+ * Stopping the command misses a process whose parent has already exited.
  * @module
  */
 import { execFile } from "node:child_process";

@@ -32,6 +32,7 @@ export interface ClientTuning {
   /**
    * Identifies this client to a cluster that has a secret. The client calls a function before it first connects and
    * again before the credential expires. It renews the credential on the open connection, so held locks survive.
+   * Live queries and watches survive a failure of the function, and continue with the next valid credential.
    */
   readonly credential?: ClientCredential | undefined;
   /**

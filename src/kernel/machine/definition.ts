@@ -313,6 +313,12 @@ export interface MachineParts<State, Notice, Previous> {
    * A `Table` must be a top-level field of the state. It cannot be the whole state, or lie inside a row or another
    * object.
    *
+   * In the result of `init` or `migrate`, a getter or setter becomes a constant, and a field that is not enumerable or
+   * whose key is a symbol is left out. A subclass of `Array` or `Uint8Array`, except `Buffer`, loses its class. An
+   * array with named fields, such as the result of `match`, loses those fields. A command that stores any of these in a
+   * state without tables fails, although a field that is not enumerable or has a symbol key may just be left out of a
+   * new object.
+   *
    * A state without tables may hold one object in several places, and keeps that shape across a restart. Its handlers
    * get proxies of its objects, arrays, maps and sets, and copies of its dates and bytes. `structuredClone`,
    * `JSON.stringify` and `console.log` accept the proxies, which differ from the originals in these ways:
@@ -323,6 +329,7 @@ export interface MachineParts<State, Notice, Previous> {
    *   everything that it returns. Call its `setAutoFreeze(false)` if that is large.
    * - Reading a `Uint8Array` copies it, so keep bulky data in small pieces.
    * - A changed `Map`, `Set` or `Date` keeps its identity, so do not use it as the key of a cache.
+   * - Reading an array by index is slow, so loop with `for … of`.
    * - `v8.serialize` refuses a proxy. Pass it a `structuredClone`.
    */
   readonly init: () => State;
@@ -464,6 +471,9 @@ export interface MachineParts<State, Notice, Previous> {
    * Turns off checks of this version. Without `clock` or `randomness`, handlers get the host's `Date` or `Math.random`.
    * Without `rows`, a row may be changed and not stored. Changing these three needs a new version. The others are
    * warnings: of `fields` of `init` that the state lacks, and of a `state` that is not plain data.
+   *
+   * The `state` check examines only the first 10,000 values. It skips the rows of tables, and machines with their own
+   * `snapshot`.
    *
    * The newest version's `fields` and `state` also apply to the `previous` versions. An unknown name is ignored, with a
    * warning.

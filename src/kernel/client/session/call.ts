@@ -35,7 +35,10 @@ export class Call implements HasDeadline {
   readonly what: string;
   readonly timeoutMs: number;
   holder: Holder | undefined;
-  /** Whether the command may go on in the next session, provided that it was never sent. */
+  /**
+   * Whether the command may go on in the next session, provided that it was never sent. It gets `SessionExpired`
+   * instead if it could depend on the old session, for example because the client held a lock when it was called.
+   */
   mayOutliveSession: (() => boolean) | undefined;
   readonly #owner: CallOwner;
   readonly #signal: AbortSignal | undefined;

@@ -47,7 +47,11 @@ export interface ReplicaOptions extends Partial<TuningOptions> {
   readonly advertise?: string;
   /**
    * The most client connections. Further clients are refused with `Overloaded` and retry with back-off. The node lowers
-   * this limit if the process may not open enough files (`ulimit -n`).
+   * this limit if the process may not open enough files (`ulimit -n`). Set it yourself on Windows, and on Deno outside
+   * Linux or without `-A`, where a node cannot read its limit on open files.
+   *
+   * A node that is short of memory for its connections answers HTTP requests with status 503, and disconnects the
+   * clients that read most slowly.
    * @default 10_000, or fewer below a heap limit of 1 GiB
    */
   readonly maxClients?: number;

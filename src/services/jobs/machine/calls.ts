@@ -84,7 +84,10 @@ export interface QueueLimits {
   readonly rate?: { readonly limit: number; readonly perMs: number } | null | undefined;
   /** The most attempts of one group that run at once. It does not apply to jobs without a group. */
   readonly groupConcurrency?: number | null | undefined;
-  /** `add` is refused while this many jobs are waiting, delayed or blocked. */
+  /**
+   * `add` is refused while this many jobs are waiting, delayed or blocked. If the jobs of two full queues add jobs to
+   * each other's queue with `job.commit`, neither can finish, so raise this limit for one of the queues.
+   */
   readonly maxWaiting?: number | null | undefined;
   /** Like `rate`, for each group by itself. It does not apply to jobs without a group. */
   readonly groupRate?: { readonly limit: number; readonly perMs: number } | null | undefined;

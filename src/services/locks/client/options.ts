@@ -34,7 +34,12 @@ import type { LockQueryOptions } from "./types.ts";
 export interface LockClientOptions {
   /** A label for this client, shown by `query`. At most 256 characters. Default `""`. */
   readonly owner?: string;
-  /** How frequently used locks are cached. With `false`, every release goes to the cluster. */
+  /**
+   * How frequently used locks are cached. With `false`, every release goes to the cluster.
+   *
+   * The client grants shared uses of a cached lock by itself. When another client asks for the lock, the uses that
+   * exceed one of the cluster's limits on locks are lost, as if stolen.
+   */
   readonly cache?: CacheOptions | false;
 }
 
