@@ -3,6 +3,9 @@
  * the node with the smallest id, the bootstrapper. When all have reported, the bootstrapper creates view 1 and the
  * cluster id.
  *
+ * The list of nodes is fixed, and not discovered by DNS. Empty nodes cannot tell a first start from a partition, so two
+ * groups could otherwise each create a cluster.
+ *
  * The bootstrapper may lose its disk and create another view 1. So a fresh node accepts a view 1 only if the view lists
  * that node's own incarnation, and the sender is a member or the incarnation of the bootstrapper to which it reported.
  * @module

@@ -5,6 +5,9 @@
  * Guards that were made as a handler reads would have to last until it returns, so one loop over a large state would
  * exhaust the heap. A command may also change every object of a state that fills the quota, so the changes that wait in
  * a guard must stay small.
+ *
+ * A library such as Immer would not do. It copies every container on the path to a change, so its cost grows with the
+ * state.
  * @module
  */
 import { StandIn } from "../../protocol/codec/values.ts";

@@ -51,6 +51,10 @@ export interface LockClientOptions {
  * first, or set `cache: false`. A shared lock is cached only while a single client uses it.
  *
  * While other clients wait, the caching client may get the lock several times in a row.
+ *
+ * The cache can change which client comes next in two cases. Requests that wait for their own client's cached lock join
+ * the cluster's queue only when another client wants the lock. And while a request for several locks waits for a cached
+ * one, the requests behind it may be served in order of arrival, instead of one client after the other.
  */
 export interface CacheOptions {
   /** The maximum number of cached locks. When the cache is full, the longest-idle lock is returned. Default 1024. */
