@@ -22,6 +22,8 @@ export interface Attempt extends BatchedCall {
   readonly common: Readonly<Record<string, string>>;
   /** The most calls that its request may have. */
   readonly maxCalls: number;
+  /** When its call times out. */
+  readonly deadline: number;
   readonly open: OpenAttempt;
 }
 
@@ -92,13 +94,13 @@ export class Requests {
     });
   }
 
-  async #sendAlone({ url, method, path, common, headers, body, open }: Attempt): Promise<Verdict> {
+  async #sendAlone({ url, method, path, common, headers, body, deadline, open }: Attempt): Promise<Verdict> {
     const request = new AbortController();
     open.onCancel = () => request.abort();
     if (open.isCancelled) request.abort();
     const target = `${url}/v1/${path}`;
     try {
-      return await this.#traffic.carry(body?.length ?? 0, async (transfer) => {
+      return await this.#traffic.carry(body?.length ?? 0, deadline, async (transfer) => {
         open.transfer = transfer;
         const response = await this.#fetch(target, method, { ...common, ...headers }, body, request.signal);
         return classifyResponse(response, await textOf(response, this.#listener(transfer)));
@@ -110,7 +112,8 @@ export class Requests {
 
   #sendBatch(first: Attempt, members: Member[]): Promise<void> {
     const characters = members.reduce((sum, { attempt }) => sum + (attempt.body?.length ?? 0), 0);
-    return this.#traffic.carry(characters, (transfer) => this.#sendTogether(first, members, transfer));
+    const deadline = Math.max(...members.map(({ attempt }) => attempt.deadline));
+    return this.#traffic.carry(characters, deadline, (transfer) => this.#sendTogether(first, members, transfer));
   }
 
   async #sendTogether(first: Attempt, members: Member[], transfer: Transfer): Promise<void> {

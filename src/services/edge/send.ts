@@ -233,6 +233,7 @@ class Attempts {
       headers: keyHeaders(this.#call, this.#acks),
       body: body?.(),
       maxCalls: this.#maxCalls,
+      deadline: this.#deadline,
       open: attempt,
     });
     if ("mayHaveRun" in verdict && !verdict.mayHaveRun) this.#undecided--;

@@ -4,6 +4,7 @@
  * @module
  */
 import { MAX_BATCH_CALLS } from "../../kernel/client/http/batches.ts";
+import { MAX_CALL_MS } from "./checks.ts";
 
 /** One HTTP request. The attempts in a batch share it. */
 export interface Transfer {
@@ -35,28 +36,55 @@ export class Traffic {
   /** The recent answers, without those that a newer answer to an earlier request has made needless. */
   readonly #answers: { readonly number: number; readonly at: number }[] = [];
   readonly #hedges: Set<Hedge> = new Set();
+  /**
+   * The length of the open requests' inputs, by the second in which they expire. They must expire, because a Worker may
+   * end in mid-call. There is at most one entry for each second of `MAX_CALL_MS`.
+   */
+  readonly #open: Map<number, number> = new Map();
   #sweptAt: number = -Infinity;
   #requests = 0;
-  #openCharacters = 0;
 
   constructor(now: () => number, silenceMs: number) {
     this.#now = now;
     this.#silenceMs = silenceMs;
   }
 
-  /** Runs a request whose calls' inputs have this length. */
-  async carry<Result>(characters: number, send: (transfer: Transfer) => Promise<Result>): Promise<Result> {
-    this.#openCharacters += characters;
+  /** Runs a request whose calls' inputs have this length. Its last call ends by `deadline`. */
+  async carry<Result>(
+    characters: number,
+    deadline: number,
+    send: (transfer: Transfer) => Promise<Result>,
+  ): Promise<Result> {
+    const sentAt = this.#now();
+    const second = Math.ceil(Math.min(deadline, sentAt + MAX_CALL_MS) / 1000);
+    const count = (change: number): void => {
+      this.#open.set(second, (this.#open.get(second) ?? 0) + change);
+      this.#sweep();
+    };
+    count(characters);
     try {
-      return await send({ number: this.#requests++, sentAt: this.#now(), isLarge: characters >= LARGE_CHARACTERS });
+      return await send({ number: this.#requests++, sentAt, isLarge: characters >= LARGE_CHARACTERS });
     } finally {
-      this.#openCharacters -= characters;
+      count(-characters);
     }
   }
 
-  /** How long the request may take to leave. It shares the link with all other open ones. */
+  /** Drops the empty and the expired entries, and returns the sum of the others. */
+  #sweep(): number {
+    const now = this.#now();
+    let sum = 0;
+    for (const [second, characters] of this.#open)
+      if (characters > 0 && 1000 * second > now) sum += characters;
+      else this.#open.delete(second);
+    return sum;
+  }
+
+  /**
+   * How long the request may take to leave. It shares the link with all other open ones. A probe could not shorten this
+   * time, because it would wait behind the uploads for the link, or for one of a browser's six connections to the node.
+   */
   uploadMs({ isLarge, heardAt }: Transfer): number {
-    return isLarge && heardAt === undefined ? this.#openCharacters / CHARACTERS_PER_MS : 0;
+    return isLarge && heardAt === undefined ? this.#sweep() / CHARACTERS_PER_MS : 0;
   }
 
   answered({ number }: Transfer): void {

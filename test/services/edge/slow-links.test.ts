@@ -6,6 +6,8 @@ import { edgeClient } from "../../../src/entry/edge.ts";
 import { BATCH_REPLY_TYPE } from "../../../src/kernel/client/http/batches.ts";
 import { systemClock } from "../../../src/kernel/time/clock.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
+import { MAX_CALL_MS } from "../../../src/services/edge/checks.ts";
+import { Traffic } from "../../../src/services/edge/traffic.ts";
 import { SEED, sample } from "../../harness/seeds.ts";
 import { VirtualClock } from "../../harness/virtual-clock.ts";
 
@@ -59,9 +61,9 @@ function world({ bytesPerMs = Infinity, callMs = 0, stallMs = 0, intercept = () 
     return new Response(ReadableStream.from(download(texts, signal)), { headers });
   };
   const machine = edgeClient({ cluster: "a:1, b:1, c:1", fetch, ...options }).machine("m");
-  const call = (upBytes = 0, downBytes = 0) => {
+  const call = (upBytes = 0, downBytes = 0, callOptions = {}) => {
     const began = now();
-    return machine.echo([downBytes, "x".repeat(upBytes)]).then(
+    return machine.echo([downBytes, "x".repeat(upBytes)], callOptions).then(
       (reply) => (reply.length === downBytes ? now() - began : "a wrong reply"),
       ({ code }) => code,
     );
@@ -145,6 +147,51 @@ test("a large upload leaves a dead node in time, and a download one that dies ha
     intercept: (url) => (url.startsWith("http://a") ? download.until(700).then(begun) : undefined),
   });
   assert.equal(await download.run([download.call(0, 100)]), [1700]);
+});
+
+test("uploads leave a dead node a second later for each 100 kB in flight", async () => {
+  const { call, run } = world({ intercept: hangsAtA });
+  assertAllWithin(await run(times(50, () => call(20_000))), 11_100);
+});
+
+test("the requests of a Worker that ended in mid-call do not delay later failovers", async () => {
+  for (const options of [{}, BATCHING]) {
+    let intercept = hang;
+    const { call, run } = world({ intercept: (url) => intercept(url), ...options });
+    await run(times(50, () => call(20_000)));
+    intercept = hangsAtA;
+    assertAllWithin(await run([call(20_000)]), 1220);
+  }
+});
+
+test("a batch counts as an upload until its last call ends", async () => {
+  const { call, run, sent } = world({ bytesPerMs: 110, silenceMs: 1500, ...BATCHING });
+  const [hasty, ...others] = await run([call(0, 0, { timeoutMs: 100 }), ...times(12, () => call(20_000))]);
+  assert.is(hasty, "Timeout");
+  assertAllWithin(others, 2400);
+  assert.is(sent(), 13);
+});
+
+test("generated requests count until they end or expire, even if they end late or never", async () => {
+  const random = new SeededRandom(SEED);
+  const pick = (items) => items[Math.floor(random.next() * items.length)];
+  let now = 0;
+  const traffic = new Traffic(() => now, 1000);
+  const requests = [];
+  for (let step = 0; step < 500; step++) {
+    const [characters, ms] = [pick([0, 100, 20_000]), pick([1000, 5000, 30_000, 86_400_000])];
+    const { promise, resolve } = Promise.withResolvers();
+    const carried = traffic.carry(characters, now + ms, () => promise);
+    requests.push({ characters, until: now + Math.min(ms, MAX_CALL_MS), resolve, carried });
+    if (pick([true, false])) {
+      const [ended] = requests.splice(pick([...requests.keys()]), 1);
+      ended.resolve();
+      await ended.carried;
+    }
+    now += step % 100 === 99 ? MAX_CALL_MS : pick([0, 0, 1000, 4000]);
+    const open = requests.reduce((sum, { characters, until }) => sum + (until > now ? characters : 0), 0);
+    assert.is(traffic.uploadMs({ number: step, sentAt: now, isLarge: true }), open / 100, `step ${step}`);
+  }
 });
 
 test("a call waits for its new credential although two nodes refuse the old one at once", async () => {
