@@ -6,16 +6,27 @@ import {
   applyMove,
   type BuiltIndex,
   contradiction,
+  entryFor,
   type Index,
   IndexBuild,
   type IndexFunction,
   keyIn,
   moveOf,
 } from "./table-index.ts";
-import type { Key, KeyPart } from "./table-keys.ts";
+import { compareKeys, endOfPrefix, type Key, type KeyPart } from "./table-keys.ts";
 import type { Direction, Packed, Rows } from "./table-rows.ts";
 
 const NONE: readonly Index[] = [];
+
+/**
+ * The scans that have begun since the last change of an index. They share one record, because a scan may be abandoned
+ * without notice, and must then leave nothing behind.
+ */
+interface OpenScans {
+  count: number;
+  /** The declared indexes as these scans began with them; `undefined` until the next change. */
+  before: ReadonlyMap<IndexFunction, Rows> | undefined;
+}
 
 export class TableIndexes {
   readonly #rows: Rows;
@@ -27,6 +38,7 @@ export class TableIndexes {
   #mode:
     | { readonly kind: "declared"; readonly indexes: readonly Index[] }
     | { readonly kind: "onDemand"; readonly built: Map<IndexFunction, BuiltIndex> };
+  #scans: OpenScans | undefined;
 
   /** `source` belongs to the table of which `rows` is a copy. */
   constructor(rows: Rows, source: TableIndexes | undefined) {
@@ -57,21 +69,38 @@ export class TableIndexes {
   /** Like `Rows.write`. Every function runs before anything changes, because a handler may catch its exception. */
   write(key: Key, row: Packed | undefined): boolean {
     const indexes = this.declared;
-    if (indexes.length === 0) return this.#rows.write(key, row);
+    if (indexes.length === 0) {
+      this.#detachScans();
+      return this.#rows.write(key, row);
+    }
     const old = this.#rows.get(key);
     const moves = old === row ? [] : indexes.map((index) => moveOf(index, key, old, row));
     const wasPresent = this.#rows.write(key, row);
-    for (let at = 0; at < moves.length; at++) if (moves[at] !== undefined) applyMove(indexes[at]!, moves[at]!);
+    for (let at = 0; at < moves.length; at++) {
+      if (moves[at] === undefined) continue;
+      this.#detachScans();
+      applyMove(indexes[at]!, moves[at]!);
+    }
     return wasPresent;
   }
 
   clear(): void {
     this.#rows.clear();
+    this.#detachScans();
     for (const { entries } of this.declared) entries.clear();
   }
 
+  /** Must precede each change of an index. One that is built on demand never changes, so it needs no copy. */
+  #detachScans(): void {
+    const scans = this.#scans;
+    if (scans === undefined) return;
+    this.#scans = undefined;
+    if (scans.count > 0) scans.before = new Map(this.declared.map(({ partsOf, entries }) => [partsOf, entries.fork()]));
+  }
+
   /**
-   * The rows whose parts begin with these, from the entry that follows `after`.
+   * The rows whose parts begin with these, from the entry that follows `after`. The first step fixes the candidates and
+   * their order. Each is yielded as it is at its turn, if it still matches then.
    * @throws {TypeError} at once if the table has no such index
    */
   scan(
@@ -90,17 +119,28 @@ export class TableIndexes {
     parts: readonly KeyPart[],
     after: Key | undefined,
   ): Generator<[Key, Packed], undefined> {
-    let last = after;
-    for (let entries: Rows | undefined; entries !== this.#entriesOf(partsOf);) {
-      entries = this.#entriesOf(partsOf);
-      for (const [entry] of entries.scan(direction, parts, true, parts, last)) {
+    const entries = this.#entriesOf(partsOf);
+    const scans = (this.#scans ??= { count: 0, before: undefined });
+    scans.count++;
+    try {
+      let last = after;
+      for (const [entry] of entries.scan(direction, parts, true, parts, after)) {
         last = entry;
         const key = keyIn(entry);
         const row = this.#rows.get(key);
         if (row === undefined) throw contradiction(partsOf.name, key);
         yield [key, row];
-        if (entries !== this.#entriesOf(partsOf)) break;
+        if (scans.before !== undefined) break;
       }
+      if (scans.before === undefined) return;
+      const index = { name: partsOf.name, partsOf };
+      for (const [entry] of (scans.before.get(partsOf) ?? entries).scan(direction, parts, true, parts, last)) {
+        const key = keyIn(entry);
+        const row = this.#rows.get(key);
+        if (row !== undefined && matches(entryFor(index, key, row), direction, parts, after)) yield [key, row];
+      }
+    } finally {
+      scans.count--;
     }
   }
 
@@ -118,4 +158,9 @@ export class TableIndexes {
     mode.built.set(partsOf, build);
     return build.entries;
   }
+}
+
+function matches(entry: Key | undefined, direction: Direction, parts: readonly KeyPart[], after?: Key): boolean {
+  if (entry === undefined || compareKeys(entry, parts) < 0 || compareKeys(entry, endOfPrefix(parts)) > 0) return false;
+  return after === undefined || (direction === "entries" ? 1 : -1) * compareKeys(entry, after) > 0;
 }

@@ -217,7 +217,10 @@ export class Table<Key extends string | number | bigint | readonly (string | num
 
   /**
    * Iterates over the rows whose parts in an index begin with `parts`, ordered by their parts and then by their keys.
-   * The loop may change the table, and sees those changes.
+   *
+   * The loop may change the table. It visits the rows that matched when it began, in the order that they had then, so it
+   * meets no row twice and no added row. It gets each row with its current contents, and skips one that has been deleted
+   * or no longer matches. A nested loop begins with the table as it is then.
    *
    * `index` must be one of the table's functions in the machine's `indexes`. A table that is not in a running machine's
    * state, as in `migrate` or a unit test, accepts any function, and indexes its rows on first use.

@@ -1,6 +1,7 @@
 // The laws: `prefix` and `between` give exactly the entries that a filter of the table gives, also in reverse. `by`
 // gives what sorting the table by parts and key gives, after any commands, failures, restores and upgrades. And what a
-// replica computes does not depend on how far it had built an index before the switch.
+// replica computes does not depend on how far it had built an index before the switch. A loop over `by`
+// that writes visits the rows that matched at its start, in that order, as they are at their turn and if they still match.
 import { deepStrictEqual } from "node:assert";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -41,14 +42,19 @@ class Reference {
   prefix = (parts, options) => this.#walk((key) => (begins(key, parts) ? key : undefined), options);
   between = (from, to, options) =>
     this.#walk((key) => (order(from, key) <= 0 && order(key, to) <= 0 ? key : undefined), options);
-  by(index, parts = [], { reverse = false, after = undefined, from = undefined } = {}) {
+  *by(index, parts = [], { reverse = false, after = undefined, from = undefined } = {}) {
     const placeOf = (key, row) => {
       const own = index(structuredClone(row));
       if (own === undefined || !begins(own, parts)) return undefined;
       const isSkipped = from !== undefined && !begins(own, from) && order(own, from) < 0 !== reverse;
       return isSkipped ? undefined : [own, key];
     };
-    return this.#walk(placeOf, { reverse, after: after && [after.slice(0, -1), after.at(-1)] });
+    const start = after && [after.slice(0, -1), after.at(-1)];
+    const matches = (place) => place !== undefined && (!start || (reverse ? -1 : 1) * order(place, start) > 0);
+    for (const [key] of [...this.#walk(placeOf, { reverse, after: start })]) {
+      const entry = this.rows.find(([other]) => order(other, key) === 0);
+      if (entry !== undefined && matches(placeOf(...entry))) yield entry;
+    }
   }
   *#walk(placeOf, { reverse = false, after = undefined } = {}) {
     const sign = reverse ? -1 : 1;
@@ -108,6 +114,22 @@ function operate(state, seed: number, indexes, create): unknown[] {
     if (index !== undefined) read(table, table.by(index, pick([undefined, parts(1), parts()]), how));
   };
   const byDeclared = () => by(state[name], pick(Object.values(indexes[name])));
+  /** Two scans take turns, while rows are moved, added and deleted, and further scans are nested or abandoned. */
+  const rewrite = (table, functions) => {
+    if (functions.length === 0) return;
+    const begin = () =>
+      table.by(pick(functions), pick([[], [], parts(1)]), pick([options([...parts(), key()]), { from: parts(1) }]));
+    const scans = [begin(), begin()];
+    const keys = [key(), ...[...table.entries()].map(([one]) => one)];
+    for (let left = below(20); left > 0; left--) {
+      const entry = pick(scans).next().value;
+      seen.push(entry ?? "done");
+      for (let writes = below(4); writes > 0; writes--) write(table, pick([entry?.[0] ?? key(), pick(keys), key()]));
+      if (below(8) === 0) by(table, pick(functions));
+      if (below(8) === 0) seen.push(begin().next().value ?? "none");
+      if (below(150) === 0) table.clear();
+    }
+  };
   const rare = [
     () => state[name].clear(),
     () => (state[name] = create()),
@@ -125,6 +147,8 @@ function operate(state, seed: number, indexes, create): unknown[] {
     () => name === "arrays" && read(state[name], state[name].prefix(parts(), options(key()))),
     byDeclared,
     byDeclared,
+    () =>
+      below(3) === 0 ? rewrite(create(state[name]), FUNCTIONS) : rewrite(state[name], Object.values(indexes[name])),
     () => rare[pick([below(30), 2, 3])]?.(),
   ];
   for (let left = below(5); left >= 0; left--) pick(operations)();

@@ -174,9 +174,9 @@ test("a table that moves to another field gets that field's indexes", () => {
   assert.match(lastFault(host), /no index with the function "bySeller"/);
 });
 
-test("an index that was added or edited without a new version is reported, and a new version mends it", () => {
+test("an index that was added without a new version is reported, and a new version mends it", () => {
   const edited = (lot) => [lot.seller.toUpperCase()];
-  for (const first of [undefined, { lots: { bySeller } }]) {
+  for (const first of [undefined, { lots: {} }]) {
     const snapshot = drain(hostAt(shop(first)).machine.snapshot());
     const mended = (lot) => edited(lot);
     const machine = next(shop({ lots: { bySeller: edited } }), { lots: { bySeller: mended } });
@@ -188,6 +188,21 @@ test("an index that was added or edited without a new version is reported, and a
     assert.match(lastFault(host), /in a new version/);
     assert.ok(host.machine.upgrade(to, host.context()));
     assert.equal([keysBy(host, mended, ["S1"]), host.machine.problem()], [[1], undefined]);
+  }
+});
+
+test("a loop that moves or copies the rows of an index meets each once", () => {
+  const byPrice = (lot) => [lot.price];
+  for (const step of [5, -5]) {
+    const action = ({ old }) => {
+      for (const [id, price] of [10, 20, 95].entries()) old.set(id, { price });
+      for (const [id, { price }] of old.by(byPrice, [], { reverse: step < 0 }).take(50))
+        old.set(id, { price: price + step }).set(id + 3, { price: price + 2 * step });
+      return [...old.values()].map(({ price }) => price);
+    };
+    const prices = [step, 2 * step].flatMap((change) => [10 + change, 20 + change, 95 + change]);
+    assert.equal(run(hostAt(shop({ old: { byPrice } })), action).value, prices);
+    assert.equal(action({ old: new Table() }), prices);
   }
 });
 
