@@ -18,7 +18,7 @@ import { GRAPH_FORMAT, HOLEY_GRAPH_FORMAT } from "./plain/graph-format.ts";
 import { GraphRestoration } from "./plain/graph-restoration.ts";
 import { guarded } from "./plain/guarding.ts";
 import { PlainState } from "./plain/plain-state.ts";
-import { type OnEditedIndex, TableRestoration } from "./table-restoration.ts";
+import { TableRestoration } from "./table-restoration.ts";
 import {
   HOLEY_TABLES_FORMAT,
   hasTables,
@@ -207,13 +207,9 @@ function encodedSlices(snapshot: () => Iterator<unknown>, keeping: Keeping, must
 }
 
 /** `rules` are those of a user's machine at the feature level of the snapshot. */
-export function restorationOf(
-  parts: Parts,
-  rules?: HandlerRules,
-  onEdited: OnEditedIndex = "refuse",
-): StateRestoration<object> {
+export function restorationOf(parts: Parts, rules?: HandlerRules): StateRestoration<object> {
   const restoration = parts.restore?.();
-  if (restoration === undefined) return new DefaultRestoration(parts, rules, onEdited);
+  if (restoration === undefined) return new DefaultRestoration(parts, rules);
   return {
     chunk: (value) => restoration.chunk(value),
     finish: () => {
@@ -291,21 +287,19 @@ export function stateOf(parts: Parts, values: Iterator<Uint8Array>): object {
 class DefaultRestoration implements StateRestoration<object> {
   readonly #parts: Parts;
   readonly #rules: HandlerRules | undefined;
-  readonly #onEdited: OnEditedIndex;
   #state: unknown;
   #format: StateRestoration<object> | undefined;
 
-  constructor(parts: Parts, rules: HandlerRules | undefined, onEdited: OnEditedIndex) {
+  constructor(parts: Parts, rules: HandlerRules | undefined) {
     this.#parts = parts;
     this.#rules = rules;
-    this.#onEdited = onEdited;
   }
 
   chunk(value: unknown): void {
     if (this.#state !== undefined) throw badMessage("the snapshot has more than one state");
     if (this.#format !== undefined) this.#format.chunk(value);
     else if (value === TABLES_FORMAT || value === MARKED_TABLES_FORMAT || value === HOLEY_TABLES_FORMAT)
-      this.#format = new TableRestoration(this.#parts, this.#onEdited);
+      this.#format = new TableRestoration(this.#parts);
     else if (value === GRAPH_FORMAT || value === HOLEY_GRAPH_FORMAT)
       this.#format = new GraphRestoration(value === HOLEY_GRAPH_FORMAT);
     else if (value === ALIASES_FORMAT) this.#format = new AliasRestoration();

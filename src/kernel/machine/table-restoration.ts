@@ -16,13 +16,9 @@ import { emptyEntries } from "./table-index.ts";
 import { type Key, pack, type Rows } from "./table-rows.ts";
 import { indexesIn, type StoredTable, TableState } from "./table-state.ts";
 
-/** What becomes of a stored index that its function no longer gives. Only a newer version can build it again. */
-export type OnEditedIndex = "refuse" | "drop";
-
 /** Takes the values of a snapshot that follow its format. */
 export class TableRestoration implements StateRestoration<TableState> {
   readonly #parts: Parts;
-  readonly #onEdited: OnEditedIndex;
   #state: Record<string, unknown> | undefined;
   /** The table or index whose slices are arriving. */
   #loading: { readonly rows: Rows; readonly checks: readonly IndexCheck[] } | undefined;
@@ -30,9 +26,8 @@ export class TableRestoration implements StateRestoration<TableState> {
   /** By the names of the table and of the index. */
   readonly #checks: Map<string, ReadonlyMap<string, IndexCheck>> = new Map();
 
-  constructor(parts: Parts, onEdited: OnEditedIndex) {
+  constructor(parts: Parts) {
     this.#parts = parts;
-    this.#onEdited = onEdited;
   }
 
   chunk(value: unknown): void {
@@ -53,14 +48,16 @@ export class TableRestoration implements StateRestoration<TableState> {
     } else throw badMessage("a slice of a table's snapshot is malformed");
   }
 
-  /** @throws {ViewstampError} `MachineFailed` for an edited index that must be refused */
+  /** @throws {ViewstampError} `MachineFailed` if a stored index was edited or removed */
   finish(): TableState {
     if (this.#state === undefined) throw badMessage("the snapshot has no state");
+    for (const stored of this.#indexes) this.#check(stored);
     // Decoded fields have only the kinds and the holes that their bytes gave them.
     const state = new TableState(this.#state, KEEPS_ALL);
     // Another replica may lack an index that was declared without a new version, so none is built here.
     const declared = Object.entries(this.#parts.indexes ?? {}).map(([table, functions = {}]) => {
-      const isKept = ([index]: [string, unknown]): boolean => !state.names.includes(table) || this.#keeps(table, index);
+      const isKept = ([index]: [string, unknown]): boolean =>
+        !state.names.includes(table) || this.#stored(table, index) !== undefined;
       return [table, Object.fromEntries(Object.entries(functions).filter(isKept))];
     });
     return state.index(Object.fromEntries(declared), (table, { name }) => ({
@@ -73,16 +70,20 @@ export class TableRestoration implements StateRestoration<TableState> {
     return this.#indexes.find((one) => one.name === table && one.index === index)?.rows;
   }
 
-  #keeps(table: string, index: string): boolean {
-    const entries = this.#stored(table, index);
-    if (entries === undefined) return false;
-    const difference = this.#checks.get(table)!.get(index)!.differenceFrom(entries);
-    if (difference === undefined || this.#onEdited === "drop") return difference === undefined;
+  /** A newer version is no excuse: the log's commands are replayed, and peers run them, with the stored version. */
+  #check({ name: table, index, rows }: StoredTable): void {
+    const check = this.#checks.get(table)?.get(index!);
+    const difference = check?.differenceFrom(rows);
+    if (check !== undefined && difference === undefined) return;
     const { name, version } = this.#parts;
+    const advice =
+      check === undefined
+        ? `is stored, but version ${version} no longer declares it. No data was changed. Give version ${version} that index back. To remove or rename an index, raise the version: leave it out of`
+        : `was stored by another function (${difference}). No data was changed. Give version ${version} its old function back. To change an index, raise the version: declare the new function only in`;
     // `WrongMachine` would stop a replica that gets this snapshot from a peer, and so cost the cluster its vote.
     throw new ViewstampError(
       "MachineFailed",
-      `the index "${table}.${index}" of machine "${name}" was stored by another function (${difference}). No data was changed. To change an index, raise the version: declare the new function in version ${version + 1}, with version ${version} as its previous. In a cluster, also give version ${version} its old function back`,
+      `the index "${table}.${index}" of machine "${name}" ${advice} version ${version + 1}, with version ${version} as its previous`,
     );
   }
 }

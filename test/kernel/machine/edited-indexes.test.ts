@@ -1,5 +1,5 @@
 // The law: after a restore with any function, `by` equals a scan of the table, or the restore is refused. It is refused
-// only if the function gives other parts for a stored row, and a raised version then builds the index again.
+// only if the function gives other parts for a stored row, also if a newer version follows.
 import { deepStrictEqual } from "node:assert";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -111,11 +111,12 @@ for (let seed = 1; seed <= Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(2, 20
       if (differs) {
         throwsCode(() => host.restore(stored), "MachineFailed", REFUSAL);
         assert.equal(host.ask("box", "keys"), [], "a refused snapshot replaces nothing");
-        host = hostAt(defineMachine({ ...previous, version: 2, previous }));
+        const raised = (first) => hostAt(defineMachine({ ...previous, version: 2, previous: first }));
+        throwsCode(() => raised(previous).restore(stored), "MachineFailed", REFUSAL);
+        host = raised(box(original));
         const to = host.machine.versions;
         host.restore(stored);
-        assert.is(host.query("box", "keys").code, "MachineFailed");
-        assert.match(host.machine.problem(), /"rows.byIt".* another function/);
+        deepStrictEqual(host.ask("box", "keys"), scanned(rows, original));
         for (const [key, row] of rows) if (fails(row) && rows.delete(key)) host.value("box", "put", [key]);
         if (below(2) === 0) host.restore(snapshotOf(host));
         if (below(2) === 0) drain(host.machine.dryRunMigration());
@@ -140,6 +141,22 @@ test("a function whose text is the same is refused if its constant has changed",
   const above = (limit) => (row) => (row.n > limit ? [row.n] : undefined);
   const stored = snapshotOf(hostAt(box(above(1), [[1, { n: 2 }]])));
   throwsCode(() => hostAt(box(above(2))).restore(stored), "MachineFailed", /has 1 of the rows.* now selects 0/);
+});
+
+test("an index is removed or renamed only by a new version", () => {
+  const first = box(original, [[1, { n: 1, group: 1 }]]);
+  const stored = snapshotOf(hostAt(first));
+  for (const indexes of [undefined, { rows: {} }, { rows: { renamed: original } }]) {
+    const edited = defineMachine({ ...first, indexes });
+    const raised = (previous) => defineMachine({ ...edited, version: 2, previous });
+    for (const machine of [edited, raised(edited)])
+      throwsCode(() => hostAt(machine).restore(stored), "MachineFailed", /"rows.byIt" .* no longer declares it/);
+    const host = hostAt(raised(first));
+    const to = host.machine.versions;
+    assert.ok(host.restore(stored).machine.upgrade(to, host.context()));
+    const withoutFirst = hostAt(defineMachine({ ...edited, version: 2 })).restore(snapshotOf(host));
+    assert.equal(withoutFirst.machine.tableDigests(), host.machine.tableDigests());
+  }
 });
 
 test("each chunk checks only its own rows, and the end of a restore checks none", () => {

@@ -121,7 +121,7 @@ export class MachineInstance {
     for (const table of names)
       for (const { name } of indexesIn(indexes, table))
         if (!stored.some((one) => one.name === table && one.index === name))
-          return `machine "${this.name}" declares the index "${table}.${name}", but the stored state has no such index, or one that another function made. Calls that read the index fail until a new version of the machine builds it`;
+          return `machine "${this.name}" declares the index "${table}.${name}", but the stored state has no such index. Calls that read the index fail until a new version of the machine builds it`;
     return undefined;
   }
 

@@ -18,12 +18,11 @@ export function snapshotOf({ parts, state, isUsers, rules, faults }: MachineInst
 
 /**
  * @throws {ViewstampError} `MachineFailed`, also from `chunk` and `finish`, if the `restore` of the machine throws, or
- * if an index of the newest version was edited
+ * if a stored index was edited or removed
  */
 export function beginRestoration(machine: MachineInstance, version: number, rules: HandlerRules): EncodedRestoration {
   const parts = machine.partsOf(version);
-  const onEdited = parts === machine.chain.at(-1) ? "refuse" : "drop";
-  if (parts.restore === undefined) return restorationOf(parts, machine.isUsers ? rules : undefined, onEdited);
+  if (parts.restore === undefined) return restorationOf(parts, machine.isUsers ? rules : undefined);
   const must = <Result>(part: () => Result): Result => machine.faults.must("restore", part);
   const encoded = parts.restoreEncoded?.();
   const restoration = encoded ?? must(() => restorationOf(parts));

@@ -153,34 +153,35 @@ const byCentsDown = (lot) => [-lot.cents];
 /** Version 2, whose function is edited in place. */
 const edited = (index) => indexed(v1, { indexes: { lots: { byCents: index } } });
 
-for (const second of [byCents, byCentsDown])
-  test(`an edited index stops the start, and version 3 reaches each node in turn, with ${second.name} in version 2`, () => {
-    const { world, build, settle, stateOf, versions, restart, call } = cluster("abc", 8, { snapshotEveryEntries: 4 });
-    build.machines = [indexed(v1)];
-    restart("a", "b", "c");
-    world.until("the switch", () => versions() === "222", 20_000);
-    for (let id = 0; id < 12; id++) call("put", [id, id]);
+test("an edited index stops the start, and version 3 with the old function in version 2 reaches each node in turn", () => {
+  const { world, build, settle, stateOf, versions, restart, call } = cluster("abc", 8, { snapshotEveryEntries: 4 });
+  build.machines = [indexed(v1)];
+  restart("a", "b", "c");
+  world.until("the switch", () => versions() === "222", 20_000);
+  for (let id = 0; id < 12; id++) call("put", [id, id]);
+  world.run(1000);
+  build.machines = [edited(byCentsDown)];
+  assert.throws(() => restart("c"), /"lots.byCents" of machine "shop" .* raise the version/);
+  call("put", [1, 20]);
+  build.machines = [indexed(edited(byCentsDown), { indexes: { lots: { byCentsDown } } })];
+  assert.throws(() => world.restart("c"), /Give version 2 its old function back/);
+  build.machines = [indexed(edited(byCents), { indexes: { lots: { byCentsDown } } })];
+  world.restart("c");
+  for (const id of "ba") {
+    settle();
+    call("put", [2, 30]);
     world.run(1000);
-    build.machines = [edited(byCentsDown)];
-    assert.throws(() => restart("c"), /"lots.byCents" of machine "shop" .* raise the version/);
-    call("put", [1, 20]);
-    build.machines = [indexed(edited(second), { indexes: { lots: { byCentsDown } } })];
-    world.restart("c");
-    for (const id of "ba") {
-      settle();
-      call("put", [2, 30]);
-      world.run(1000);
-      if (second === byCents) for (const one of "abc") assert.is(world.node(one).core.status().divergence, undefined);
-      restart(id);
-    }
-    world.until("the switch", () => versions() === "333", 20_000);
-    call("put", [3, 40]);
-    world.run(1000);
-    for (const id of "abc") {
-      assert.equal(stateOf(id).machine.tableDigests(), stateOf("a").machine.tableDigests());
-      assert.is(world.node(id).core.status().trouble, "");
-    }
-  });
+    for (const one of "abc") assert.is(world.node(one).core.status().divergence, undefined);
+    restart(id);
+  }
+  world.until("the switch", () => versions() === "333", 20_000);
+  call("put", [3, 40]);
+  world.run(1000);
+  for (const id of "abc") {
+    assert.equal(stateOf(id).machine.tableDigests(), stateOf("a").machine.tableDigests());
+    assert.is(world.node(id).core.status().trouble, "");
+  }
+});
 
 test("a replica whose edit shows only in later rows keeps its vote, and its status names the index", () => {
   const { world, build, settle, versions, restart, call } = cluster("abc");
