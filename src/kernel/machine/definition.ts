@@ -340,8 +340,9 @@ export interface MachineParts<State, Notice, Previous> {
    * Adding, changing or removing one needs a new version. The nodes build a new index in slices before they switch. An
    * index is kept if its function is the very same as in `previous`.
    *
-   * If you edit an index's function without a new version, and the edit affects a stored row, the node refuses to start
-   * and names the index.
+   * Without a new version, the node refuses to start if an index of its snapshot is removed, or is edited in a way that
+   * affects a row of the snapshot. After a crash, the log's later commands are replayed with the edited function. As
+   * with an edited handler, that can change what they wrote.
    *
    * To change an index, write a new function and leave the old one as it is. If a new function throws for a row, or the
    * new indexes exceed the quota, the old version keeps running and `status` says why. Fix the cause, and restart the

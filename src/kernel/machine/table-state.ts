@@ -115,7 +115,10 @@ export class TableState {
   }
 
   digests(machine: string): TableDigests {
-    return this.#stored.map((one) => [`${machine}.${fullName(one)}`, one.rows.digest]);
+    return this.#stored.map(({ name, index, rows: { digest } }) => {
+      const table = `${machine}.${name}`;
+      return index === undefined ? [table, digest] : [`${table}.${index}`, digest, table];
+    });
   }
 
   /** Of the fields, all rows and all indexes. */

@@ -119,8 +119,11 @@ export interface SupportedVersions {
 
 export type { Gauge };
 
-/** Each table's name, as `MACHINE.FIELD`, and the digest of its rows. An empty table has 0. */
-export type TableDigests = readonly (readonly [name: string, digest: number])[];
+/**
+ * Each table's name, as `MACHINE.FIELD`, and the digest of its rows. An empty table has 0. An index is listed as
+ * `MACHINE.FIELD.INDEX`, with the name of its table.
+ */
+export type TableDigests = readonly (readonly [name: string, digest: number, table?: string])[];
 
 /** No chunk of a snapshot is larger than this, in bytes. */
 export const MAX_CHUNK_BYTES: number = 64 * 1024;

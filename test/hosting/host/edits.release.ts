@@ -4,6 +4,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, stat
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { defineMachine } from "../../../mod.ts";
 import { verify } from "../../../src/cli/offline/verification.ts";
 import { fileDisk } from "../../../src/kernel/storage/file/disk.ts";
 import { readResult, readRows } from "../../../src/kernel/storage/result-file.ts";
@@ -136,6 +137,26 @@ for (const fault of ["corrupt", "missing"])
     assert.match(err, "needs the code that wrote it");
     assert.equal(await (await shop(data, original)).machines.shop.prices(), [30, 30, 25]);
   });
+
+test("open rejects after a replay with an edited index, and leaves the data to the old code", async () => {
+  const indexed = (machine, byIt) => defineMachine({ ...machine, indexes: { rows: { byIt } } });
+  const byText = (row) => [JSON.stringify(row)];
+  const data = await withReplay(indexed(original, byText), (calls) => calls.book(1));
+  const { message } = await rejection(
+    shop(
+      data,
+      indexed(original, () => []),
+    ),
+    "MachineFailed",
+  );
+  assert.match(message, /^the index "shop.rows.byIt" was stored by another function/);
+  const old = await shop(data, indexed(original, byText));
+  assert.equal([await old.machines.shop.prices(), reportsOf(old)], [[25], []]);
+
+  const repriced = await withReplay(indexed(original, byText), (calls) => calls.book(1));
+  const app = await shop(repriced, indexed(edited, byText));
+  await until("the report of an edited handler", () => reportsOf(app)[0]);
+});
 
 test("a corrupt record of the rows means an unchecked replay", async () => {
   const data = await withReplay(original, (calls) => calls.book(1));

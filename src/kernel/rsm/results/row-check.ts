@@ -3,6 +3,8 @@
  * records the digests of the tables, so that the report can name them.
  * @module
  */
+import { ViewstampError } from "../../protocol/errors.ts";
+import type { TableDigests } from "../../protocol/machine.ts";
 import type { RecordedRows } from "../../protocol/rows.ts";
 import type { Context } from "../context.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
@@ -44,13 +46,15 @@ export class RowCheck {
     return this.#node.results.maySave && this.#phase.kind === "recording";
   }
 
-  /** The next entry was executed. */
+  /** The next entry was executed. @throws {ViewstampError} `MachineFailed` if the replay shows an edited index */
   executed(): void {
     const { state, results, output } = this.#node;
     if (this.#phase.kind === "replaying" && state.appliedSeqno === this.#phase.recorded.at.seqno) {
-      const own = new Map(state.machine.tableDigests());
+      const digests = state.machine.tableDigests();
+      const own = new Map(digests.map(([name, digest]) => [name, digest]));
       const changed = this.#phase.recorded.digests.filter(([name, digest]) => digest !== (own.get(name) ?? 0));
       const tables = changed.map(([name]) => name);
+      refuseEditedIndex(digests, tables);
       this.#phase = tables.length === 0 ? { kind: "recording" } : { kind: "diverged", tables };
     }
     if (this.#phase.kind === "recording" && results.hasRewritten && !this.#hasReported)
@@ -72,11 +76,23 @@ export class RowCheck {
     const { applied } = state;
     const action = this.#timing.due(this.#node, applied.seqno, applied.seqno > this.#writtenSeqno, now, isStopping);
     if (action === "wait") return;
-    const digests = state.machine.tableDigests();
+    const digests = state.machine.tableDigests().map(([name, digest]) => [name, digest] as const);
     if (digests.length === 0) return;
     const record = { at: applied, incarnation: config.self.incarnation, digests };
     output.push({ type: "recordRows", record, sync: action === "sync" });
     this.#writtenSeqno = applied.seqno;
     this.#timing.done(action, now);
   }
+}
+
+/** Only another function gives other entries for the same rows. If the rows differ too, a handler may be the cause. */
+function refuseEditedIndex(own: TableDigests, changed: readonly string[]): void {
+  const edited = own.find(
+    ([name, , table]) => table !== undefined && changed.includes(name) && !changed.includes(table),
+  );
+  if (edited === undefined) return;
+  throw new ViewstampError(
+    "MachineFailed",
+    `the index "${edited[0]}" was stored by another function (the replay of the log gave other parts for the same rows). No data was changed. Give the machine its old function back. To change an index, raise the version: declare the new function only in the new version`,
+  );
 }
