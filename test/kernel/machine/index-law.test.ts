@@ -22,7 +22,7 @@ function order(a, b): number {
 
 const begins = (whole, parts) => order(whole.slice(0, parts.length), parts) === 0;
 
-/** Sorts and filters for each entry that it yields, so it sees what the loop has changed. */
+/** Looks at its rows again for each entry that it yields, so it sees what the loop has changed. */
 class Reference {
   rows: [key: unknown, row: unknown][];
   constructor(source?: Reference) {
@@ -51,7 +51,8 @@ class Reference {
     };
     const start = after && [after.slice(0, -1), after.at(-1)];
     const matches = (place) => place !== undefined && (!start || (reverse ? -1 : 1) * order(place, start) > 0);
-    for (const [key] of [...this.#walk(placeOf, { reverse, after: start })]) {
+    const places = this.rows.map((entry) => placeOf(...entry)).filter(matches);
+    for (const [, key] of places.sort((a, b) => (reverse ? order(b, a) : order(a, b)))) {
       const entry = this.rows.find(([other]) => order(other, key) === 0);
       if (entry !== undefined && matches(placeOf(...entry))) yield entry;
     }
