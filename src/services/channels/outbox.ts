@@ -69,6 +69,9 @@ export class Outbox {
       const writes = this.#nextBatch(maxCount);
       const behind = this.#waiting.length - writes.length;
       maxCount *= 2;
+      // A subscriber must find what was written before the message.
+      const written = this.#writes?.held?.ended();
+      if (written !== undefined) await written;
       try {
         await this.#store.transact({ writes: joined(writes) }, this.#waiting[0]?.cohort && accepted({}));
         for (const { resolve } of this.#take(writes.length)) resolve();

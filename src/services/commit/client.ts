@@ -39,7 +39,9 @@ export async function commit(
 
   const uses = [...locks] as Use[];
   const own = attempt?.session ?? core.session?.id;
-  const holding = uses.map((use) => holdingOf(use, release && use.claim.session === own));
+  // The commit could overtake a write that waits. A separate release does not.
+  const mayRelease = ({ claim }: Use): boolean => claim.session === own && !core.writes?.held?.has(claim.firstWrite);
+  const holding = uses.map((use) => holdingOf(use, release && mayRelease(use)));
   const session = attempt?.session ?? holding.find((one) => one.session === own)?.session;
   const input: CommitInput = { holding, checks, writes: sentWrites(writes), jobs: added, outcome: attempt?.outcome };
   let committed: Committed;

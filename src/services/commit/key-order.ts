@@ -6,6 +6,7 @@
  */
 
 import type { CallOptions, ClientCore, CommandOptions } from "../../kernel/client/contract.ts";
+import type { HeldKind } from "../../kernel/client/held-writes.ts";
 import { decodeCall, encodeCall } from "../../kernel/protocol/calls.ts";
 import type { OrderedCalls } from "../jobs/client/connection.ts";
 import { hasPlace, type PrefixOrder, prefixOrderOf } from "../kv/client/prefix-order.ts";
@@ -61,7 +62,8 @@ export class KeyOrder {
   /** Sends a write in its turn. The input is copied, because the caller may change it meanwhile. */
   async enqueue(write: Write, options: CommandOptions): Promise<unknown> {
     const body = encodeCall(write.machine, write.command, write.input).slice();
-    return this.#inTurn(write, options, body.length, (execute, left) => {
+    const kind = write.queues.length > 0 ? "slow" : "displaced";
+    return this.#inTurn(write, kind, options, body.length, (execute, left) => {
       const { input } = decodeCall(body);
       const send = (): Promise<unknown> => execute(input, left);
       // Later adds must not overtake its jobs.
@@ -77,13 +79,14 @@ export class KeyOrder {
     bytes: number,
     send: (execute: Execute, options: CommandOptions) => Promise<unknown>,
   ): Promise<unknown> {
-    return this.#inTurn(write, options, bytes, (execute, left, places) =>
+    return this.#inTurn(write, "slow", options, bytes, (execute, left, places) =>
       this.#calls.reserving(places, () => send(execute, left)),
     );
   }
 
   async #inTurn(
     write: Write,
+    kind: HeldKind,
     given: CommandOptions,
     bytes: number,
     send: (execute: Execute, options: CommandOptions, places: readonly unknown[]) => Promise<unknown>,
@@ -94,7 +97,9 @@ export class KeyOrder {
     const touched = touchedBy(write);
     const lanes = this.#join(touched);
     const places = [...write.queues, ...this.#overlapping(touched)];
+    let isSent = false;
     const execute: Execute = (input, left) => {
+      isSent = true;
       const reply = this.#core.execute(write.machine, write.command, input, { ...left, [IN_TURN]: true } as never);
       // The session keeps the order from here on.
       this.#leave(lanes.splice(0));
@@ -102,7 +107,8 @@ export class KeyOrder {
     };
     const run = (left: CallOptions): Promise<unknown> => send(execute, { ...kept, ...left }, places);
     try {
-      return await this.#calls.call(options, run, bytes, places);
+      const reply = this.#calls.call(options, run, bytes, places);
+      return await (isSent ? reply : this.#prefixOrder.held.add(kind, reply));
     } finally {
       this.#leave(lanes);
     }

@@ -2,6 +2,7 @@
 // do not wait. The reference is a map, to which the calls are applied one by one.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { createChannels } from "../../../src/entry/channels.ts";
 import { openTest } from "../../../src/entry/testing.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { rejection } from "../../harness/rejection.ts";
@@ -102,6 +103,109 @@ test("generated writes, commits and prefix deletes give what they give one by on
 
 test("so do those with prefix deletes of several batches", async () => {
   for (let seed = SEED; seed < SEED + sample(1, 20); seed++) await run(seed, true);
+});
+
+/**
+ * The calls above seldom meet on one key within one long delete. These all do: each round holds a put back, goes on with
+ * calls that read the key or delete it again, and ends with a call after which someone else reads it.
+ */
+async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<void> {
+  await using app = await openTest();
+  const random = new Random(seed);
+  const channels = createChannels(app.kv);
+  const key = "p/z";
+  let seen = Promise.withResolvers<string | undefined>();
+  const look = async () => seen.resolve(await storedAt(app, key));
+  app.jobs.work("look", look);
+  await channels.subscribe("look", look);
+  const contended = async (name: string) => {
+    const lock = await app.locks.acquire(name);
+    const next = app.locks.request(name, look);
+    await storedAt(app, key);
+    return { lock, next };
+  };
+  /** Each prepares, and returns a function that makes the writes and then lets the reader go on. */
+  const endings = {
+    release: async () => {
+      const { lock, next } = await contended("release");
+      return (write) => [write(), app.commit({ checks: [{ key: "p/y", version: 0 }], holding: [lock] }), lock.release(), next];
+    },
+    commit: async () => {
+      const { lock, next } = await contended("commit");
+      return (write) => [write(), app.commit({ holding: [lock], release: true }), next];
+    },
+    callback: async () => (write) => [app.locks.request("c", () => void write()), app.locks.request("c", look)],
+    cached: async () => {
+      for (let use = 0; use < 20; use++) await app.locks.request("cached", () => {});
+      const lock = await app.locks.acquire("cached");
+      return (write) => [write(), lock.release(), app.locks.request("cached", look)];
+    },
+    available: async () => {
+      const lock = await app.locks.acquire("a");
+      const expectLock = (next) => (next === null ? seen.resolve("unavailable") : look());
+      return (write) => [write(), lock.release(), app.locks.request("a", { ifAvailable: true }, expectLock)];
+    },
+    add: async () => (write) => [write(), app.jobs.add("look", 0)],
+    commitJob: async () => (write) => [write(), app.commit({ jobs: [{ queue: "look", data: 0 }] })],
+    publish: async () => (write) => [write(), channels.publish("look", 0)],
+  };
+  for (const [name, prepare] of Object.entries(endings)) {
+    const what = `seed ${seed}, ${obstacle}, ${name}`;
+    const calls: Promise<unknown>[] = [];
+    let model: number | undefined;
+    const expect = (call, field: string, expected: unknown) =>
+      calls.push(call.then((reply) => assert.is(reply[field], expected, what)));
+    const put = () => {
+      model = 1000 * calls.length;
+      calls.push(app.kv.put({ key, value: `${model}` }));
+    };
+    const increment = () => {
+      model = (model ?? 0) + 1;
+      expect(app.kv.increment({ key }), "value", model);
+    };
+    const check = () => expect(app.commit({ checks: [{ key, version: 0 }] }), "done", model === undefined);
+    const deleteAgain = () => {
+      model = undefined;
+      calls.push(app.kv.deletePrefix("p/"));
+    };
+    const abortedDelete = () => {
+      const abort = new AbortController();
+      calls.push(app.kv.deletePrefix("p/", { signal: abort.signal }).catch(() => {}));
+      abort.abort();
+    };
+    const write = () => {
+      calls.push(obstacle === "delete" ? app.kv.deletePrefix("p/") : slowCommit(app, { writes: [{ key, value: "0" }] }));
+      put();
+      for (let step = 0; step < 2; step++) {
+        random.pick([put, increment, check])();
+        random.pick([deleteAgain, abortedDelete, increment])();
+      }
+      increment();
+    };
+    if (obstacle === "delete") await fill(app, "p/");
+    await app.kv.put({ key, value: "0" });
+    seen = Promise.withResolvers();
+    await Promise.all((await prepare())(write));
+    await Promise.all(calls);
+    assert.equal([await seen.promise, await storedAt(app, key)], [`${model}`, `${model}`], what);
+  }
+  await channels.close();
+}
+
+for (const obstacle of ["delete", "commit"] as const)
+  test(`generated writes behind a slow ${obstacle} keep their order, and precede releases, jobs and messages`, async () => {
+    for (let seed = SEED; seed < SEED + sample(1, 10); seed++) await runBehind(seed, obstacle);
+  });
+
+test("a release that waits for a write holds up no other lock's request and no other key", async () => {
+  await using app = await openTest();
+  const lock = await app.locks.acquire("l");
+  const commit = app.commit({ writes: [{ key: "k", value: "" }], jobs: [{ queue: "q", data: LARGE.repeat(20) }] });
+  const released = lock.release();
+  const others = Promise.all([app.kv.increment({ key: "b" }), app.locks.request("other", () => {})]);
+  assert.is(await Promise.race([commit, released, others.then(() => "others")]), "others");
+  await released;
+  assert.is(await storedAt(app, "k"), "");
 });
 
 test("a long prefix delete spares later writes, keeps the order of jobs, and holds up nothing else", async () => {

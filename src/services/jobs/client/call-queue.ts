@@ -25,6 +25,7 @@ const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 const BATCH_OVERHEAD_BYTES = 3 * MAX_NAME_LENGTH + 64;
 
 interface Call {
+  readonly kind: "read" | "write";
   readonly request: AddRequest | ((options: never) => Promise<unknown>);
   readonly options: CallOptions;
   /** Set while this is a write that `close` would send. */
@@ -65,6 +66,8 @@ export class CallQueue {
   readonly #parked: Set<Call> = new Set();
   /** The other queues of parked commits, each with its first such commit, which later calls must not overtake. */
   readonly #blocked: Map<unknown, Call> = new Map();
+  /** Whether a write of keys alone is parked. A later job must not overtake it, whatever its queue. */
+  #hasParkedKeys = false;
   #waitingBytes = 0;
   #inFlight = 0;
   /** A call is under way that may have to be sent again in another form, and later calls must not overtake it. */
@@ -178,6 +181,7 @@ export class CallQueue {
       const inTrace = tracing.tracer?.capture();
       const cohort = kind === "write" && !isAccepted(options) ? core.writes?.accept() : undefined;
       const call: Call = {
+        kind,
         request,
         options,
         cohort,
@@ -224,6 +228,7 @@ export class CallQueue {
     this.#waiting = new Set([...this.#parked, ...this.#waiting]);
     this.#parked.clear();
     this.#blocked.clear();
+    this.#hasParkedKeys = false;
   }
 
   /** Takes the oldest call, and the adds that can be merged with it. */
@@ -231,7 +236,9 @@ export class CallQueue {
     const calls: Call[] = [];
     let bytes = 0;
     for (const call of this.#waiting) {
-      if (call.queues.some((queue) => this.#isTaken(queue))) {
+      const followsKeys = this.#hasParkedKeys && call.kind === "write" && namesQueue(call);
+      if (followsKeys || call.queues.some((queue) => this.#isTaken(queue))) {
+        this.#hasParkedKeys ||= !namesQueue(call);
         this.#waiting.delete(call);
         this.#parked.add(call);
         for (const queue of call.queues) if (!this.#isTaken(queue)) this.#blocked.set(queue, call);
@@ -297,7 +304,7 @@ export class CallQueue {
 
   #remove(call: Call): Call {
     this.#waiting.delete(call);
-    if (this.#parked.delete(call) && call.queues.some((queue) => this.#blocked.get(queue) === call)) {
+    if (this.#parked.delete(call) && (!namesQueue(call) || call.queues.some((queue) => this.#blocked.get(queue) === call))) {
       this.#unpark();
       this.#flushSoon();
     }
@@ -341,6 +348,10 @@ export class CallQueue {
     const { timers, timeoutMs } = this.#connection;
     return Math.max(1, (options.timeoutMs ?? timeoutMs) - Math.floor(timers.now() - madeAt));
   }
+}
+
+function namesQueue({ queues }: Call): boolean {
+  return queues.some((queue) => typeof queue === "string");
 }
 
 function always(): boolean {

@@ -2,16 +2,18 @@
  * Keeps a client's later writes from passing between the batches of a prefix delete, which would delete them. They wait
  * here in the order of their calls, and so do the writes that share a key with them.
  *
- * Most deletes have one batch, so such a wait lasts one round trip. Other commands then line up too, because a lock's
- * release must not pass the write. They go on as soon as a delete turns out to be long.
+ * Most deletes have one batch, so such a wait lasts one round trip. Other commands then line up too. They go on as soon
+ * as a delete turns out to be long, except those about jobs: a handler must find what was written before its job.
  * @module
  */
 import { offAbort, onAbort } from "../../../kernel/client/aborts.ts";
 import { asOneWrite } from "../../../kernel/client/accepting.ts";
 import type { CallOptions, ClientCore, CommandOptions } from "../../../kernel/client/contract.ts";
 import { expiredError } from "../../../kernel/client/errors.ts";
+import { HeldWrites } from "../../../kernel/client/held-writes.ts";
 import { decodeCall, encodeCall } from "../../../kernel/protocol/calls.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
+import { SYSTEM_MACHINE } from "../../../kernel/protocol/machine-versions.ts";
 import { tracing } from "../../common/tracing.ts";
 import { type Touched, touchedBy, type Write } from "./touched.ts";
 
@@ -40,6 +42,7 @@ interface Sweep {
 interface Waiting {
   readonly command: string;
   readonly touched: Touched;
+  readonly isAboutJobs: boolean;
   readonly bytes: number;
   /** As for a command that waits in the session; see `Holds`. */
   readonly mayOutliveSession: (() => boolean) | undefined;
@@ -64,7 +67,7 @@ export async function asOneDeletion<Result>(
   core: ClientCore,
   run: (mark: (options: CallOptions | undefined) => CallOptions) => Promise<Result>,
 ): Promise<Result> {
-  prefixOrderOf(core);
+  const { held } = prefixOrderOf(core);
   const deletion: Deletion = {};
   // Options that are no object are left for the first batch to refuse.
   const mark = (options: CallOptions = {}): Marked =>
@@ -72,13 +75,14 @@ export async function asOneDeletion<Result>(
       ? options
       : { ...options, [DELETION]: deletion };
   try {
-    return await run(mark);
+    return await held.add("slow", run(mark));
   } finally {
     deletion.sweep?.end();
   }
 }
 
 export class PrefixOrder {
+  readonly held: HeldWrites;
   readonly #core: ClientCore;
   /** The deletions under way. */
   readonly #sweeps: Set<Sweep> = new Set();
@@ -93,6 +97,8 @@ export class PrefixOrder {
 
   constructor(core: ClientCore) {
     this.#core = core;
+    this.held = core.writes?.held ?? new HeldWrites();
+    if (core.writes !== undefined) core.writes.held = this.held;
     core.defer ??= (machine, command, input, options) => this.defer({ machine, command, input }, options);
     core.onSession((change) => {
       if (change.type !== "lost") return;
@@ -107,7 +113,8 @@ export class PrefixOrder {
     const sweep = options[DELETION]?.sweep;
     if (sweep !== undefined && !(RELEASED in options)) this.#noteLong(sweep);
     if (hasPlace(options)) return undefined;
-    if (this.mustWait(write)) return asOneWrite(this.#core.writes, options, (given) => this.#enqueue(write, given));
+    if (this.mustWait(write))
+      return asOneWrite(this.#core.writes, options, (given) => this.held.add("displaced", this.#enqueue(write, given)));
     this.#noteSweep(write, options);
     return undefined;
   }
@@ -117,7 +124,14 @@ export class PrefixOrder {
     const touched = touchedBy(write);
     // If deletes lined up too, a series of deletes and puts would take a round trip for each pair.
     const linesUp = this.#waiting.size > 0 && this.#longSweeps.size === 0 && touched.kind === "key";
-    return linesUp || this.#conflicts(write.command, touched);
+    return linesUp || this.#conflicts(write.command, touched) || (this.#waiting.size > 0 && this.#isAboutJobs(write));
+  }
+
+  /** A worker's own commands do not count: they keep its running jobs alive. */
+  #isAboutJobs({ machine, command, input }: Write): boolean {
+    if (machine === SYSTEM_MACHINE) return Object(input).jobs?.length > 0 || Object(input).outcome !== undefined;
+    if (machine !== "viewstampJobs") return false;
+    return this.#core.services?.find(({ name }) => name === machine)?.isOwnCommand?.(command) === false;
   }
 
   #conflicts(command: string, touched: Touched): boolean {
@@ -156,21 +170,17 @@ export class PrefixOrder {
     void this.#core.session;
     const all = [...this.#waiting];
     for (const waiting of all) this.#count(waiting, -1);
+    let hasAnyStayed = false;
     for (const waiting of all) {
-      const { command, touched } = waiting;
-      const stays = this.#conflicts(command, touched) || (touched.names.length > 0 && this.#core.isCrowded === true);
+      const { command, touched, isAboutJobs } = waiting;
+      const stays: boolean =
+        (isAboutJobs && hasAnyStayed) ||
+        this.#conflicts(command, touched) ||
+        (touched.names.length > 0 && this.#core.isCrowded === true);
+      hasAnyStayed ||= stays;
       this.#count(waiting, 1);
       if (!stays) this.#remove(waiting).send();
     }
-  }
-
-  /** A put need not wait if a later delete removes its key anyway. So one busy prefix takes no round trip for each put. */
-  #mayGo({ command, touched }: Waiting): boolean {
-    if (!this.#isSwept(command, touched)) return true;
-    if (command !== "put" || !this.#counts.prefix.keys().some((prefix) => overlaps(touched, prefix))) return false;
-    return this.#waiting
-      .values()
-      .some((later) => later.command === "deletePrefix" && overlaps(touched, later.touched.names[0]!));
   }
 
   #enqueue(write: Write, options: Marked): Promise<unknown> {
@@ -216,6 +226,7 @@ export class PrefixOrder {
       const waiting: Waiting = {
         command,
         touched: touchedBy(write),
+        isAboutJobs: this.#isAboutJobs(write),
         bytes: body.length,
         mayOutliveSession: core.holds?.whileNone(),
         send: inTrace === undefined ? execute : () => inTrace(execute),
@@ -227,7 +238,6 @@ export class PrefixOrder {
       };
       this.#waiting.add(waiting);
       this.#count(waiting, 1);
-      if (waiting.touched.kind === "prefix") this.#drain();
     });
   }
 
@@ -236,8 +246,9 @@ export class PrefixOrder {
       // A session that has run out ends here, and takes the writes that relied on it along.
       void this.#core.session;
       if (!this.#waiting.has(waiting)) continue;
+      if (this.#isSwept(waiting.command, waiting.touched)) return;
       // A long delete gathers more writes than the client could send at once.
-      if (!this.#mayGo(waiting) || (this.#inFlight > 0 && this.#core.isCrowded)) return;
+      if (this.#inFlight > 0 && this.#core.isCrowded) return;
       this.#remove(waiting).send();
     }
   }

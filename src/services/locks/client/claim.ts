@@ -89,7 +89,7 @@ export interface ClaimOwner {
 
 /**
  * One request at the cluster, and the grant that it becomes. `commit` of another copy of this package reads `keeper`,
- * `name`, `session`, `uses` and `settled`.
+ * `name`, `session`, `uses`, `settled` and `firstWrite`.
  */
 export class Claim {
   readonly keeper: ClaimOwner;
@@ -111,6 +111,8 @@ export class Claim {
   #taken = 0;
 
   // Only the file that is named assigns each of these.
+  /** claims.ts: the position in `HeldWrites` of the first write after the request. */
+  firstWrite = 0;
   /** cached-locks.ts: set while the lock is cached. */
   cacheEntry: CacheEntry | undefined = undefined;
   /** cached-locks.ts: a revocation that arrived before the grant. With `settle`, the uses are reported at once. */

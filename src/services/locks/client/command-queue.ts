@@ -1,6 +1,8 @@
 /**
  * Sends the lock client's commands in order, a bounded number at a time. A command is retried until it is done or its
  * session ends. Every lock command is idempotent within its session.
+ *
+ * A release waits for the client's earlier writes. Later commands about its lock wait behind it, and others go on.
  * @module
  */
 
@@ -11,6 +13,7 @@ import type { Timer } from "../../../kernel/protocol/environment.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { MAX_TIMEOUT_MS } from "../../../kernel/protocol/option-checks.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
+import type { GrantId } from "../machine/messages.ts";
 import { OrderedList } from "./ordered-list.ts";
 import type { Turns } from "./turns.ts";
 
@@ -30,6 +33,8 @@ interface Command {
   readonly command: LockCommand;
   readonly input: unknown;
   readonly isWanted: () => boolean;
+  /** The end of the writes that it must follow. */
+  readonly written: Promise<void> | undefined;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -40,6 +45,11 @@ export class CommandQueue {
   readonly #backoff: Backoff;
   /** The unsent commands, by position. */
   #waiting: Command[] = [];
+  /** The releases that wait for writes, the commands behind them, and the locks of both. */
+  #parked: Command[] = [];
+  readonly #parkedNames: Set<string> = new Set();
+  /** Each `written` that has not resolved yet. */
+  readonly #unwritten: Set<Promise<void> | undefined> = new Set();
   #posted = 0;
   readonly #inFlight: OrderedList<Command> = new OrderedList();
   #pause: Timer | undefined;
@@ -59,22 +69,38 @@ export class CommandQueue {
     command: LockCommand,
     input: unknown,
     isWanted: () => boolean = () => true,
+    written?: Promise<void>,
   ): Promise<unknown> {
     this.#turns.assertOpen();
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ position: this.#posted++, session, command, input, isWanted, resolve, reject });
+      this.#waiting.push({ position: this.#posted++, session, command, input, isWanted, written, resolve, reject });
       this.#turns.after(() => this.#send());
     });
+  }
+
+  /** The next holder must find what this one has written, even if it has not awaited that. */
+  postRelease(session: SessionId, grant: GrantId, firstWrite: number): Promise<unknown> {
+    const written = this.#core.writes?.held?.ended(firstWrite);
+    if (written !== undefined && !this.#unwritten.has(written)) {
+      this.#unwritten.add(written);
+      void written.then(() => {
+        this.#unwritten.delete(written);
+        this.#unpark();
+        this.#send();
+      });
+    }
+    return this.post(session, "release", grant, undefined, written);
   }
 
   /** Returns a function that tests whether any command posted before this call is still unanswered. */
   backlog(): () => boolean {
     const end = this.#posted;
-    return () => [...this.#inFlight, ...this.#waiting].some(({ position }) => position < end);
+    return () => [...this.#inFlight, ...this.#parked, ...this.#waiting].some(({ position }) => position < end);
   }
 
   /** Rejects the unsent commands of a session that has ended. */
   endSession(session: SessionId): void {
+    this.#unpark();
     const over = this.#waiting.filter((post) => post.session === session);
     this.#waiting = this.#waiting.filter((post) => post.session !== session);
     for (const post of over) post.reject(sessionOver(session));
@@ -84,6 +110,7 @@ export class CommandQueue {
   close(): void {
     this.#pause?.cancel();
     this.#pause = undefined;
+    this.#unpark();
     for (const post of this.#waiting.splice(0)) post.reject(sessionOver(post.session));
   }
 
@@ -94,8 +121,25 @@ export class CommandQueue {
       if (!post.isWanted()) continue;
       // The command's claim ended with its session, so the command must not open a new one.
       if (this.#core.session?.id !== post.session) post.reject(sessionOver(post.session));
+      else if (this.#mustPark(post)) this.#park(post);
       else this.#execute(post);
     }
+  }
+
+  #mustPark(post: Command): boolean {
+    if (this.#unwritten.size === 0) return false;
+    return this.#unwritten.has(post.written) || namesOf(post).some((name) => this.#parkedNames.has(name));
+  }
+
+  #park(post: Command): void {
+    this.#parked.push(post);
+    for (const name of namesOf(post)) this.#parkedNames.add(name);
+  }
+
+  #unpark(): void {
+    this.#waiting = [...this.#parked, ...this.#waiting].sort((a, b) => a.position - b.position);
+    this.#parked = [];
+    this.#parkedNames.clear();
   }
 
   #execute(post: Command): void {
@@ -137,6 +181,11 @@ export class CommandQueue {
  */
 function isRefusal(error: unknown): boolean {
   return error instanceof ViewstampError && (error.code === "Unauthorized" || error.data["url"] !== undefined);
+}
+
+function namesOf({ input }: Command): readonly string[] {
+  const { name, names = [name] } = input as { readonly name: string; readonly names?: readonly string[] };
+  return names;
 }
 
 function sessionOver(session: SessionId): ViewstampError {

@@ -63,7 +63,7 @@ export class Releases {
    * holder would escape being preempted. A cached grant goes back at once, because the steal may be waiting for that.
    */
   #postRelease(claim: Claim): Promise<unknown> {
-    const post = (): Promise<unknown> => this.#commands.post(claim.session, "release", grantIdOf(claim));
+    const post = (): Promise<unknown> => this.#commands.postRelease(claim.session, grantIdOf(claim), claim.firstWrite);
     if (claim.isKept || !this.#table.isStealing(claim.name)) return post();
     return new Promise((resolve, reject) =>
       this.#table.onStealEnd(claim.name, (steal) => {

@@ -214,6 +214,9 @@ export class FlightClient {
 
   /** Repeats a command until it is done or the session ends, which bounds the attempts during an outage. */
   async #repeat({ request, session }: Membership, command: string, input: object): Promise<unknown> {
+    // Those who wait for the flight must find what its runner has written.
+    const written = this.#core.writes?.held?.ended();
+    if (written !== undefined) await written;
     for (let attempts = 0; this.#core.session?.id === session && !this.#shutdown.closed.aborted; attempts++) {
       try {
         return await this.#core.execute("locks", command, { ...request, ...input }, { session });
