@@ -34,6 +34,36 @@ async function started(options = {}, credential?: string) {
   return { cluster, app, other, isFree, api: new Api(cluster.urls[0]!, credential) };
 }
 
+test("a cached lock, a term and a closing handle pass on only after the writes behind a long prefix delete", async () => {
+  const { app, other } = await started();
+  const read = async (handle) => (await handle.kv.get("p/z"))?.value;
+  const fill = () =>
+    app.kv.transact({ writes: Array.from({ length: 1000 }, (_, n) => ({ key: `p/${n}`, value: "" })) });
+  const write = (value: string) => Promise.all([app.kv.deletePrefix("p/"), app.kv.put({ key: "p/z", value })]);
+  await app.kv.put({ key: "p/z", value: "old" });
+  for (const [name, next] of Object.entries({ app, other })) {
+    await fill();
+    for (let use = 0; use < 20; use++) await app.locks.request(name, () => {});
+    const lock = await app.locks.acquire(name);
+    const [, , seen] = await Promise.all([write(name), lock.release(), next.locks.request(name, () => read(next))]);
+    assert.is(seen, name);
+  }
+
+  await fill();
+  for await (const term of app.locks.elect("leader")) {
+    const seen = other.locks.request("leader", () => read(other));
+    await Promise.all([write("term"), term.resign()]);
+    assert.is(await seen, "term");
+    break;
+  }
+
+  await fill();
+  await app.locks.acquire("last");
+  const seen = other.locks.request("last", () => read(other));
+  await Promise.all([write("closed"), app.close()]);
+  assert.is(await seen, "closed");
+});
+
 test("lock, write, add and unlock take two entries, and a watch sees one change", async () => {
   const { app, isFree } = await started();
   const watch = app.kv.watch({ prefix: "k" });

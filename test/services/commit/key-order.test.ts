@@ -128,17 +128,21 @@ async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<v
   const endings = {
     release: async () => {
       const { lock, next } = await contended("release");
-      return (write) => [write(), app.commit({ checks: [{ key: "p/y", version: 0 }], holding: [lock] }), lock.release(), next];
+      return (write) => [
+        write(),
+        app.commit({ checks: [{ key: "p/y", version: 0 }], holding: [lock] }),
+        lock.release(),
+        next,
+      ];
     },
     commit: async () => {
       const { lock, next } = await contended("commit");
       return (write) => [write(), app.commit({ holding: [lock], release: true }), next];
     },
     callback: async () => (write) => [app.locks.request("c", () => void write()), app.locks.request("c", look)],
-    cached: async () => {
-      for (let use = 0; use < 20; use++) await app.locks.request("cached", () => {});
-      const lock = await app.locks.acquire("cached");
-      return (write) => [write(), lock.release(), app.locks.request("cached", look)];
+    jobEnd: async () => (write) => {
+      app.jobs.work("write", () => void write());
+      return [app.jobs.add("write", 0).then(({ id }) => app.jobs.result("write", id).then(look))];
     },
     available: async () => {
       const lock = await app.locks.acquire("a");
@@ -174,7 +178,9 @@ async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<v
       abort.abort();
     };
     const write = () => {
-      calls.push(obstacle === "delete" ? app.kv.deletePrefix("p/") : slowCommit(app, { writes: [{ key, value: "0" }] }));
+      calls.push(
+        obstacle === "delete" ? app.kv.deletePrefix("p/") : slowCommit(app, { writes: [{ key, value: "0" }] }),
+      );
       put();
       for (let step = 0; step < 2; step++) {
         random.pick([put, increment, check])();

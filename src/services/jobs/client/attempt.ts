@@ -177,7 +177,9 @@ export class Attempt implements AttemptControl {
       this.#handlerEnded();
       const steps = this.#run.finish(result);
       const commits = this.isLive ? this.#calls?.unusedCommits() : undefined;
-      const rest = commits === undefined ? steps : Promise.all([steps, commits]);
+      // Whoever waits for the job, or for its key, must find what the handler has written.
+      const written = owner.connection.core.writes?.held?.ended();
+      const rest = (commits ?? written) === undefined ? steps : Promise.all([steps, commits, written]);
       // Whatever still runs may change the result.
       const returned = (rest ?? this.#run.link?.sending) === undefined ? result : copyOf(result);
       if (rest !== undefined) await rest;

@@ -304,7 +304,10 @@ export class CallQueue {
 
   #remove(call: Call): Call {
     this.#waiting.delete(call);
-    if (this.#parked.delete(call) && (!namesQueue(call) || call.queues.some((queue) => this.#blocked.get(queue) === call))) {
+    if (
+      this.#parked.delete(call) &&
+      (!namesQueue(call) || call.queues.some((queue) => this.#blocked.get(queue) === call))
+    ) {
       this.#unpark();
       this.#flushSoon();
     }
