@@ -164,7 +164,9 @@ function admissionOf(replica: Replica, { kind, body, session }: Entry) {
   const { machine } = replica;
   const access = machine.access(kind, body);
   // Each process learns by itself which queues the commands of a user's machine add to.
-  if (innerCallOf(tryDecodeCall(body))?.machine === "outbox") return undefined;
+  const call = tryDecodeCall(body);
+  const inner = call.name === "call" ? call.input?.body && tryDecodeCall(call.input.body) : innerCallOf(call);
+  if (inner?.machine === "outbox") return undefined;
   if (kind === "query") return access;
   return {
     access,
