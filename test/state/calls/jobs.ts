@@ -130,9 +130,10 @@ export function jobCalls(g: Generator) {
   };
   /** A worker of level 1 names no host, and one of level 2 no level. */
   const identity = () => {
-    const level =
-      (hasParts() ? Math.min(6, g.versions[JOBS] - 2) : Math.min(4, g.versions[JOBS])) -
-      (hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0);
+    const newest = hasParts() ? Math.min(6, g.versions[JOBS] - 2) : Math.min(4, g.versions[JOBS]);
+    const lag = hasOldWorkers ? (seldom(0) ?? g.sessions.indexOf(g.session)) : 0;
+    // The schema has four levels from version 8, but a run has only three sessions.
+    const level = newest === 6 && lag === 2 && g.seqno % 8 === 0 ? 3 : newest - lag;
     return {
       ...(level > 1 && { host: "h" }),
       ...(level > 2 && { level }),
