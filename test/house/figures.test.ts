@@ -197,24 +197,29 @@ test("every default and limit in the tables of options and limits is checked", (
   }
 });
 
-test("the README's figures are those of the benchmarks, rounded to one digit", () => {
-  const [readme, benchmarks] = ["README.md", "docs/reference/benchmarks.md"].map(read);
-  const cellsOf = (row) => benchmarks.split(`\n| ${row} |`).at(-1).split("\n")[0].split("|");
-  const ratioIn = (cell) => Number(/\(([\d.]+) ×/.exec(cell)[1]);
-  const secondsIn = (cell) => Number.parseInt(cell.replace(",", ""), 10) / 1000;
-  const about = (figure) => `about ${figure.toPrecision(1)}`;
-  const beside = (ratio) => (Math.abs(ratio - 1) <= 0.25 ? "about equal to" : `${about(ratio)} × as fast as`);
-
-  const [, etcd, , redlock] = cellsOf("lock and unlock | 64");
-  assert.match(readme, `${beside(ratioIn(etcd))} etcd, and ${beside(ratioIn(redlock))} Redlock`);
-  const [, quietEtcd, , quietRedlock] = benchmarks.match(/(?<=\| lock and unlock, median ms \|).*/)[0].split("|");
-  assert.match(readme, `${beside(ratioIn(quietEtcd))} etcd, and ${about(1 / ratioIn(quietRedlock))} × slower than`);
-  for (const [row, words] of Object.entries({ killed: "is killed", paused: "freezing the process" })) {
-    const [ours, theirs] = cellsOf(row).map(secondsIn);
-    assert.match(readme, `${words} | ${about(ours)} s, where etcd takes ${about(theirs)} s`);
-  }
-  const [, bullMq] = cellsOf("3 steps, 64 in flight");
-  assert.match(readme, `${beside(Number.parseFloat(bullMq))} BullMQ`);
+test("the README's figures are those of the benchmarks", () => {
+  const sections = read("docs/reference/benchmarks.md").split(/^## (?:A )?/m);
+  const ratioOf = (rival, work) =>
+    sections
+      .find((section) => section.startsWith(`${rival}\n`))
+      .split("\n")
+      .find((row) => row.startsWith(`| ${work} |`))
+      .split("|")
+      .at(-2);
+  const rows = [
+    ["etcd", "locks a second, 64 in flight"],
+    ["Redlock", "locks a second, 64 in flight"],
+    ["etcd", "ms for a quiet lock and unlock, after 10,000 calls"],
+    ["etcd", "ms of pause when the primary is killed"],
+    ["Durable Object", "bids a second, 1,000 watchers, 64 in flight"],
+    ["Durable Object", "bids a second, 1,000 watchers, 1 in flight"],
+    ["BullMQ", "one node, 3 steps, 64 in flight"],
+    ["BullMQ", "one node, 3 steps, 1 in flight"],
+  ];
+  assert.equal(
+    read("README.md").match(/\|[^|]*\| [\d.]+ × \|$/gm),
+    rows.map(([rival, work]) => `| ${rival} |${ratioOf(rival, work)}|`),
+  );
 });
 
 test("every option of the core has a row", () => {
