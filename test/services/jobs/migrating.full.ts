@@ -287,7 +287,7 @@ class Order {
   placed = new Date(0);
 }
 
-row("`JSON.parse(JSON.stringify(data))` gives what BullMQ stores", {
+row("`JSON.parse(JSON.stringify(data))`", {
   effects: [{ placed: "1970-01-01T00:00:00.000Z" }],
   theirs: ({ queue, work }) => work() && queue.add("name", new Order()),
   async ours({ q, jobs, work }) {
@@ -297,7 +297,7 @@ row("`JSON.parse(JSON.stringify(data))` gives what BullMQ stores", {
   },
 });
 
-row("Pass the date as `at`, which may be in the past", {
+row("To run a job at a date, even a past one, pass `at` instead", {
   effects: ["late"],
   theirs: ({ add, work }) => work() && add("late", { delay: -1000 }),
   async ours({ add, work }) {
