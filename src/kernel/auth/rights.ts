@@ -49,7 +49,10 @@ export function invalidInputText(rights: readonly Right[], { invalid }: CallAcce
   return invalid && hasRightIn(rights, invalid.machine) ? invalid.text : undefined;
 }
 
-/** Likewise for a name that is no call. Whoever is told that could learn the names from the schemas' messages too. */
+/**
+ * The message for an unknown call, if the caller has some right in the machine. It reveals nothing new: such a caller
+ * could learn the names of the calls from the schemas' messages.
+ */
 export function unknownCallText(rights: readonly Right[], { unknown }: CallAccess): string | undefined {
   if (unknown === undefined || !hasRightIn(rights, unknown.machine)) return undefined;
   return `machine ${quoted(unknown.machine)} has no ${unknown.kind} ${quoted(unknown.name)}`;

@@ -177,7 +177,7 @@ export class Attempt implements AttemptControl {
       this.#handlerEnded();
       const steps = this.#run.finish(result);
       const commits = this.isLive ? this.#calls?.unusedCommits() : undefined;
-      // Whoever waits for the job, or for its key, must find what the handler has written.
+      // A caller that awaits the result, and the next job with the same key, must see the handler's writes.
       const written = owner.connection.core.writes?.held?.ended();
       const rest = (commits ?? written) === undefined ? steps : Promise.all([steps, commits, written]);
       // Whatever still runs may change the result.
