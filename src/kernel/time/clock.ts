@@ -41,5 +41,5 @@ export const systemClock: Omit<Environment, "afterIteration"> = {
 };
 
 export function wait(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimer(ms, resolve));
+  return new Promise((resolve) => systemClock.setTimer(ms, resolve));
 }
