@@ -1,6 +1,6 @@
 // The law of `setSchedules`: a call leaves its queue with the given schedules and those that `schedule` made, and
-// returns the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Of
-// overlapping calls, one keeps all its names.
+// returns the names that it deleted, or is refused and changes nothing. No other queue's schedule changes. Overlapping
+// calls leave exactly the list of one of them: of the last, if they come from one client.
 
 import * as assert from "uvu/assert";
 import { connect, generateSecret, issueCredential } from "../../../mod.ts";
@@ -79,55 +79,122 @@ test("generated calls leave the schedules of a plain reference", async () => {
   assert.ok(seen.refused > 0 && seen.deleted > 0 && seen.kept > 0);
 });
 
-/** Runs a call for each set on the queue "q", one request at a time. `turns` chooses the call that sends the next. */
-async function interleave(client, jobs, sets, turns: Iterator<number>) {
+/** Runs a call for each list on the queue "q", one request at a time. `turns` chooses the call that sends the next. */
+async function interleave(client, jobs, lists, turns: Iterator<number>) {
   const waiting = [];
   let onPause: (value?: unknown) => void;
   const untilPause = (resume) => new Promise((resolve) => resume((onPause = resolve)));
   const inTurn = (send) => (options) =>
     new Promise((resolve) => onPause(waiting.push(resolve))).then(() => send(options));
-  const connection = { client, timers: { wallNow: Date.now } };
+  const sleeping = [];
+  const setTimer = (_, callback) => {
+    onPause(sleeping.push(callback));
+    return { cancel() {} };
+  };
+  const timers = { wallNow: Date.now, random: () => 0, setTimer };
   const call = (options, send) => inTurn(send)(options);
   const calls = { call, ask: call };
   const list = inTurn(() => jobs.schedules());
   const results = [];
-  for (const names of sets) {
-    const schedules = Object.fromEntries(names.map((name) => [name, HOURLY]));
-    const call = () => setSchedules(connection, calls, list, { queue: "q", schedules }, {}).finally(() => onPause());
-    await untilPause(() => results.push(call().catch((error) => error)));
+  for (const schedules of lists) {
+    const call = () => setSchedules({ client, timers }, calls, list, { queue: "q", schedules }, {});
+    await untilPause(() =>
+      results.push(
+        call()
+          .catch((error) => error)
+          .finally(() => onPause()),
+      ),
+    );
   }
-  while (waiting.length > 0) await untilPause(waiting.splice(turns.next().value % waiting.length, 1)[0]);
+  for (let step = 0; waiting.length + sleeping.length > 0; step++) {
+    // A backoff grows, until it outlasts the requests of the others.
+    if (step < 80 || waiting.length === 0) waiting.push(...sleeping.splice(0, 1));
+    await untilPause(waiting.splice(turns.next().value % waiting.length, 1)[0]);
+  }
   return Promise.all(results);
 }
 
-test("generated interleavings leave all names of an accepted call, and nothing of a refused one", async () => {
+const listOf = (entries, queue = "q") =>
+  Object.entries(entries)
+    .map(([name, entry]) => shown(name, { ...entry, queue }))
+    .sort()
+    .join();
+const storedList = async (jobs) =>
+  listOf(Object.fromEntries((await jobs.schedules()).filter((one) => one.queue === "q").map((one) => [one.name, one])));
+
+test("generated interleavings of several clients leave exactly the list of one accepted call", async () => {
   await using world = await start();
   const jobs = await world.connect();
   const { urls: cluster, transport } = world.cluster;
   await using client = await connect({ cluster, transport, machine: viewstampJobs });
   await jobs.setSchedules("other", { taken: HOURLY });
-  const valid = fc.shuffledSubarray(["a", "b", "c", "d"], { minLength: 1, maxLength: 2 });
-  const refused = fc.constant(["unwanted", "taken"]);
-  const sets = fc.tuple(valid, valid, fc.oneof(valid, refused));
-  const law = async (before, sets, turns) => {
-    await jobs.setSchedules("q", Object.fromEntries(before.map((name) => [name, HOURLY])));
-    const results = await interleave(client, jobs, sets, turns);
-    const accepted = sets.filter((names) => !names.includes("taken"));
+  const valid = fc
+    .array(fc.tuple(fc.constantFrom("a", "b", "c", "d"), fc.constantFrom(...VALID)), { maxLength: 3 })
+    .map(Object.fromEntries);
+  const refused = fc.constant({ unwanted: HOURLY, taken: HOURLY });
+  const lists = fc.tuple(valid, valid, fc.oneof(valid, refused));
+  const law = async (before, lists, turns) => {
+    await jobs.setSchedules("q", before);
+    const results = await interleave(client, jobs, lists, turns);
+    const accepted = lists.filter((entries) => !("taken" in entries));
     assert.equal(
-      sets.filter((_, index) => Array.isArray(results[index])),
+      lists.filter((_, index) => Array.isArray(results[index])),
       accepted,
     );
-    const left = await namesOf(jobs);
+    const left = await storedList(jobs);
     assert.ok(
-      accepted.some((names) => names.every((name) => left.includes(`q/${name}`))),
+      accepted.some((entries) => listOf(entries) === left),
       `left: ${left}`,
     );
-    assert.equal(
-      left.filter((name) => !accepted.flat().includes(name.slice(2))),
-      ["other/taken"],
-    );
+    assert.ok((await namesOf(jobs)).includes("other/taken"));
   };
-  await fc.assert(fc.property(valid, sets, fc.iterator(fc.nat(5)), law), { numRuns: sample(60, 300) });
+  await fc.assert(fc.property(valid, lists, fc.iterator(fc.noBias(fc.nat(5))), law), { numRuns: sample(30, 300) });
+});
+
+test("instances that start at once, each with a list of its own, end with one list", async () => {
+  await using world = await start();
+  const clients = await Promise.all(Array.from({ length: 8 }, () => world.connect()));
+  for (const nameOf of [() => "same", (index) => `own${index}`]) {
+    const lists = clients.map((_, data) => ({ first: { ...HOURLY, data }, [nameOf(data)]: { ...HOURLY, data } }));
+    await Promise.all(clients.map((jobs, index) => jobs.setSchedules("q", lists[index])));
+    assert.ok(lists.map((entries) => listOf(entries)).includes(await storedList(clients[0])));
+  }
+});
+
+test("one client's calls take effect in their order, although one between them gives up", async () => {
+  await using app = await openTest();
+  const stop = new AbortController();
+  const first = app.jobs.setSchedules("q", { a: HOURLY, b: HOURLY, c: HOURLY });
+  const aborted = rejection(app.jobs.setSchedules("q", { d: HOURLY }, { signal: stop.signal }));
+  const last = app.jobs.setSchedules("q", { c: VALID[1] });
+  stop.abort("why");
+  assert.equal(await Promise.all([first, aborted, last]), [[], "why", ["a", "b"]]);
+  assert.is(await storedList(app.jobs), listOf({ c: VALID[1] }));
+});
+
+test("close sends a call that waits for an earlier one", async () => {
+  await using world = await start();
+  const jobs = await world.connect();
+  await Promise.all([jobs.setSchedules("q", { a: HOURLY }), jobs.setSchedules("q", { b: HOURLY }), jobs.close()]);
+  assert.equal(await namesOf(await world.connect()), ["q/b"]);
+});
+
+test("a call without a rival writes each schedule once, whatever its fields", async () => {
+  await using world = await start();
+  const jobs = await world.connect();
+  const { urls: cluster, transport } = world.cluster;
+  await using client = await connect({ cluster, transport, machine: viewstampJobs });
+  const data = [new Map([[1, new Date(5)]]), new Array(2), -0, Number.NaN, { b: undefined, a: Buffer.of(1) }, 1n];
+  const entries = [
+    { ...HOURLY, data, tags: [], missed: undefined, priority: 0 },
+    { cron: "@daily", timeZone: "UTC", tags: ["b", "a"], missed: "skip", overlap: "allow", key: "k", group: "g" },
+    { ...HOURLY, data: null, attempts: 2, backoffMs: 5, maxBackoffMs: 9, jitter: 0.5, timeLimitMs: 1000 },
+  ];
+  let writes = 0;
+  const schedule = (input) => client.schedule(input).finally(() => writes++);
+  const counting = { getSchedule: client.getSchedule, schedule };
+  await interleave(counting, jobs, [{ ...entries, last: HOURLY }], new Array(100).fill(0).values());
+  assert.is(writes, entries.length + 1);
 });
 
 test("a call that would exceed the cluster's limit of schedules adds none", async () => {

@@ -429,9 +429,9 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    * rename a schedule when you move it to another queue. Otherwise the old code's call rejects after a rollback.
    *
    * The call is not atomic, so repeat it after a failure. It adds the new names, updates the others, and deletes last.
-   * It rejects partway if a name is taken meanwhile, or belongs to a queue that your credential may not read. If two
-   * calls overlap, the queue gets all the names of one call, and may keep names and settings of the other until the
-   * next call.
+   * It rejects partway if a name is taken meanwhile, or belongs to a queue that your credential may not read. A
+   * client's calls for one queue take effect in their order. If calls of several clients overlap, the queue has exactly
+   * the list of one of them once all have succeeded.
    * @example
    * ```ts
    * await app.jobs.setSchedules("digest", { weekly: { cron: "0 8 * * MON", timeZone: "UTC" } });

@@ -4,10 +4,14 @@
  * @module
  */
 
+import { unlessAborted } from "../../../kernel/client/aborts.ts";
 import type { CallOptions } from "../../../kernel/client/contract.ts";
+import { checkCallOptions } from "../../../kernel/client/options.ts";
 import { encodedLength } from "../../../kernel/machine/encoded-length.ts";
 import { checkInput } from "../../../kernel/machine/input.ts";
+import { encodeShortLived } from "../../../kernel/protocol/codec/values.ts";
 import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
+import { fingerprintOf } from "../../../kernel/protocol/fingerprint.ts";
 import { invalidOption } from "../../../kernel/protocol/option-checks.ts";
 import type { ScheduleInfo, ScheduleInput, ScheduleSpec } from "../machine/calls.ts";
 import { MAX_DATA_BYTES, MAX_SCHEDULES } from "../machine/limits.ts";
@@ -19,7 +23,7 @@ import type { CallQueue } from "./call-queue.ts";
 import { backOff, isWorthRetry, type JobsConnection } from "./connection.ts";
 import { copyOf } from "./contents.ts";
 import { checkedFirstSlot, scheduleInputOf } from "./timings.ts";
-import { capture } from "./values.ts";
+import { capture, markOf } from "./values.ts";
 import { warnOnce } from "./warn-once.ts";
 
 /** How often it starts over because another client changed the schedule between the read and the write. */
@@ -36,6 +40,18 @@ export interface Declaration {
   readonly spec: ScheduleInput;
   readonly bytes: number;
 }
+
+type List = (options: CallOptions) => Promise<ScheduleInfo[]>;
+
+/** How a queue's schedules differ from a call's list. */
+interface Differences {
+  readonly missing: readonly string[];
+  /** The schedules of `setSchedules` that the list lacks, or declares otherwise. */
+  readonly wrong: readonly string[];
+}
+
+/** For each client and queue, the end of all `setSchedules` calls so far. */
+const lastEnds: WeakMap<JobsConnection, Map<string, Promise<void>>> = /* @__PURE__ */ new WeakMap();
 
 /** @throws {ViewstampError} `InvalidInput` */
 export function declarationOf(name: string, given: ScheduleSpec, madeBy: ScheduleInfo["madeBy"]): Declaration {
@@ -72,24 +88,58 @@ export async function declareSchedule(
   throw new ViewstampError("Forbidden", message, { data: { name } });
 }
 
-/**
- * Deletes last, so that a failure never leaves a renamed schedule without either name. A refused call deletes nothing,
- * not even what it has added, since an overlapping call may want that too. Returns the deleted names.
- */
+/** Returns the deleted names. A client's calls for one queue run one after the other. */
 export async function setSchedules(
   connection: JobsConnection,
   calls: CallQueue,
-  list: (options: CallOptions) => Promise<ScheduleInfo[]>,
+  list: List,
   { queue, schedules }: { readonly queue: string; readonly schedules: object },
   options: CallOptions,
 ): Promise<string[]> {
   // A `Map` or a promise would look empty, and delete every schedule.
   if (Object.prototype.toString.call(schedules) !== "[object Object]")
     throw invalidOption("schedules", "schedules must be a plain object with an entry for each name");
+  checkCallOptions(options);
   const now = connection.timers.wallNow();
   const wanted = new Map(
     Object.entries(schedules).map(([name, entry]) => [name, checkedEntry(queue, name, entry, now)]),
   );
+  const ends = lastEnds.getOrInsert(connection, new Map());
+  const earlier = ends.get(queue);
+  const replace = (): Promise<string[]> => replaceSchedules(connection, calls, list, { queue, wanted }, options);
+  const deleted = earlier === undefined ? replace() : waitForTurn(connection, earlier, options).then(replace);
+  const end: Promise<void> = Promise.allSettled([earlier, deleted]).then(() => {
+    if (ends.get(queue) === end) ends.delete(queue);
+  });
+  ends.set(queue, end);
+  return deleted;
+}
+
+function waitForTurn({ timers }: JobsConnection, earlier: Promise<void>, options: CallOptions): Promise<void> {
+  const { signal, timeoutMs = Infinity } = options;
+  const { promise, resolve, reject } = Promise.withResolvers<void>();
+  const expire = (): void =>
+    reject(new ViewstampError("Timeout", "the call timed out behind an earlier setSchedules, and was not sent"));
+  const timer = timeoutMs === Infinity ? undefined : timers.setTimer(timeoutMs, expire);
+  void earlier.then(resolve);
+  return unlessAborted(promise, signal).finally(() => timer?.cancel());
+}
+
+/**
+ * Deletes last, so that a failure never leaves a renamed schedule without either name. A refused call deletes nothing,
+ * not even what it has added, since an overlapping call may want that too.
+ *
+ * Other clients' calls may overlap with this one. So a call ends only when, after its last write, it has read its own
+ * list, or has read that another call has written later. The last call to write cannot read the latter, so its list
+ * stays.
+ */
+async function replaceSchedules(
+  connection: JobsConnection,
+  calls: CallQueue,
+  list: List,
+  { queue, wanted }: { readonly queue: string; readonly wanted: ReadonlyMap<string, Declaration> },
+  options: CallOptions,
+): Promise<string[]> {
   const checkOld = ({ name, queue: owner }: ScheduleInfo): void => {
     if (owner === queue || !wanted.has(name)) return;
     const text = `schedule ${JSON.stringify(name)} belongs to queue ${JSON.stringify(owner)}, and names are cluster-wide`;
@@ -97,32 +147,60 @@ export async function setSchedules(
   };
   const existing = await throughOutages(connection, options, list);
   existing.forEach(checkOld);
-  const missingFrom = (stored: ScheduleInfo[]): string[] => {
-    const names = new Set(stored.map(({ name }) => name));
-    return [...wanted.keys()].filter((name) => !names.has(name));
+  const differencesOf = (stored: readonly ScheduleInfo[]): Differences => {
+    const own = stored.filter((one) => one.queue === queue);
+    const names = new Set(own.map(({ name }) => name));
+    const isWrong = (one: ScheduleInfo): boolean =>
+      one.madeBy === "setSchedules" && !isAsDeclared(one, wanted.get(one.name)?.spec);
+    return {
+      missing: [...wanted.keys()].filter((name) => !names.has(name)),
+      wrong: own.filter(isWrong).map(({ name }) => name),
+    };
   };
-  const declare = async (names: Iterable<string>): Promise<void> => {
-    for (const name of names) await declareSchedule(connection, calls, wanted.get(name)!, options, checkOld);
-  };
-  const added = missingFrom(existing);
-  if (existing.length + added.length > MAX_SCHEDULES)
+  const read = async (): Promise<Differences> => differencesOf(await throughOutages(connection, options, list));
+  let { missing, wrong } = differencesOf(existing);
+  if (existing.length + missing.length > MAX_SCHEDULES)
     throw errorOf(refusal({ code: "TooManySchedules", max: MAX_SCHEDULES }));
-  // New names go first: a queue that the caller cannot see may have one, and that refusal then edits no schedule.
-  await declare(new Set([...added, ...wanted.keys()]));
-  const othersBy = (madeBy: ScheduleInfo["madeBy"]): string[] =>
-    existing
-      .filter((one) => one.queue === queue && one.madeBy === madeBy && !wanted.has(one.name))
-      .map(({ name }) => name);
-  reportKept(queue, othersBy(undefined));
-  const stale = othersBy("setSchedules");
-  for (const name of stale)
-    await throughOutages(connection, options, (limited) =>
-      calls.call(limited, (left) => connection.client.unschedule({ name, queue }, left)),
-    );
-  // Overlapping calls may delete each other's schedules. Nothing is deleted after the last of them has restored its
-  // own.
-  if (stale.length > 0) await declare(missingFrom(await throughOutages(connection, options, list)));
-  return stale;
+  const deleted = new Set<string>();
+  for (let round = 0; ; round++) {
+    // New names go first: a queue that the caller cannot see may have one, and that refusal then edits no schedule.
+    const names = [...new Set([...missing, ...(round === 0 ? wanted.keys() : wrong)])];
+    const declared = names.filter((name) => wanted.has(name));
+    for (const name of declared) await declareSchedule(connection, calls, wanted.get(name)!, options, checkOld);
+    const stale = wrong.filter((name) => !wanted.has(name));
+    for (const name of stale) {
+      await throughOutages(connection, options, (limited) =>
+        calls.call(limited, (left) => connection.client.unschedule({ name, queue }, left)),
+      );
+      deleted.add(name);
+    }
+    const last = stale.at(-1) ?? declared.at(-1);
+    if (last === undefined) break;
+    ({ missing, wrong } = await read());
+    if (missing.length + wrong.length === 0 || wrong.includes(last)) break;
+    if (round === 0) continue;
+    // Calls that keep deleting each other's schedules must get out of step.
+    await unlessAborted(backOff(connection, round - 1, connection.closed), options.signal);
+    ({ missing, wrong } = await read());
+  }
+  const unmarked = existing.filter((one) => one.queue === queue && one.madeBy === undefined && !wanted.has(one.name));
+  reportKept(
+    queue,
+    unmarked.map(({ name }) => name),
+  );
+  return [...deleted];
+}
+
+/** A listed schedule has its `Buffer`s in its data, and a declaration has their mark. */
+function isAsDeclared(listed: ScheduleInfo, declared: ScheduleInput | undefined): boolean {
+  return declared !== undefined && markOf(listed.data) === declared.buffers && digestOf(listed) === digestOf(declared);
+}
+
+/** The machine stores `missed` with its default, and no empty list of tags. */
+function digestOf(spec: ScheduleSpec): string {
+  const { missed = "once", tags = [] } = spec;
+  const fields: Readonly<Record<string, unknown>> = { ...spec, missed, tags };
+  return SCHEDULE_FIELDS.map((field) => fingerprintOf(encodeShortLived(fields[field]))).join();
 }
 
 /** The machine has not recorded which call made these, so deleting them could lose a customer's schedule. */
