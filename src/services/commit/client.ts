@@ -74,7 +74,10 @@ export async function commit(
 function send(core: ClientCore, input: CommitInput, options: CommandOptions, calls?: OrderedCalls): Promise<unknown> {
   const { jobs = [], outcome } = input;
   const order = calls && keyOrderOf(core, calls);
-  const write = { machine: SYSTEM_MACHINE, command: COMMIT_CALL, input, queues: jobs.map(({ queue }) => queue) };
+  const queues = jobs.map(({ queue }) => queue);
+  // The end of a job follows the writes that are held back, as a new job does.
+  if (outcome !== undefined && core.writes?.held?.has(Infinity)) queues.push(outcome.queue);
+  const write = { machine: SYSTEM_MACHINE, command: COMMIT_CALL, input, queues };
   const executeNow: Execute = (sent, left) => core.execute(SYSTEM_MACHINE, COMMIT_CALL, sent, left);
   if (isLarge(outcome?.result) || jobs.some(({ data }) => isLarge(data))) {
     // The caller may change the input while the parts travel.
@@ -83,7 +86,7 @@ function send(core: ClientCore, input: CommitInput, options: CommandOptions, cal
     const bytes = jobs.reduce((sum, { data }) => sum + (isLarge(data) ? data.encoded.length : 0), 0);
     return order?.enqueueUpload(write, options, bytes, upload) ?? upload(executeNow, options);
   }
-  if (order !== undefined && (jobs.length > 0 || order.mustWait(write))) return order.enqueue(write, options);
+  if (order !== undefined && (queues.length > 0 || order.mustWait(write))) return order.enqueue(write, options);
   calls?.flush();
   return executeNow(input, options);
 }

@@ -203,6 +203,32 @@ for (const obstacle of ["delete", "commit"] as const)
     for (let seed = SEED; seed < SEED + sample(1, 10); seed++) await runBehind(seed, obstacle);
   });
 
+for (const [ending, end] of Object.entries({
+  commit: (job) => job.commit(),
+  "commit with a large result": (job) => job.commit({ result: LARGE }),
+  failure: () => Promise.reject(new Error("declined")),
+  child: (job) => job.child("child", "look", 0),
+}))
+  for (const obstacle of ["delete", "commit"])
+    test(`a job's ${ending} follows the handler's write that waits behind a slow ${obstacle}`, async () => {
+      await using app = await openTest();
+      const key = "p/z";
+      if (obstacle === "delete") for (const prefix of ["p/", "p/!", "p/!!"]) await fill(app, prefix);
+      const seen = Promise.withResolvers();
+      const look = () => storedAt(app, key).then(seen.resolve);
+      const handler = (job) => {
+        if (obstacle === "delete") void app.kv.deletePrefix("p/");
+        else void app.commit({ writes: [{ key, value: "old" }], jobs: [{ queue: "q", data: LARGE.repeat(20) }] });
+        void app.kv.put({ key, value: "new" });
+        return end(job);
+      };
+      app.jobs.work("look", look);
+      app.jobs.work("write", handler, { onError() {} });
+      const { id } = await app.jobs.add("write", 0, { attempts: 1 });
+      await app.jobs.result("write", id).then(look, look);
+      assert.is(await seen.promise, "new");
+    });
+
 test("a release that waits for a write holds up no other lock's request and no other key", async () => {
   await using app = await openTest();
   const lock = await app.locks.acquire("l");

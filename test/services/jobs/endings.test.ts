@@ -171,6 +171,37 @@ for (const [when, after] of Object.entries({ "at once": nothing, "after a step":
       assert.equal([state, codesOf(errors), await app.kv.get("k")], ["failed", [code], undefined]);
     });
 
+check("a commit without await fails the attempt although a then follows it", async ({ run, errors }) => {
+  const handler = (job) => {
+    const chain = job.commit({ checks: [{ key: "k", version: 7 }] }).then(assert.unreachable);
+    // Keeps the rejection from ending this process, and is no use of the promise.
+    chain.markHandled();
+  };
+  assert.equal([(await run(handler, { attempts: 1 })).state, codesOf(errors)], ["failed", ["Conflict"]]);
+});
+
+for (const [how, handle] of Object.entries({
+  catch: (commit) => void commit.then(assert.unreachable).catch(nothing),
+  "a second callback": (commit) => void commit.then(assert.unreachable, nothing),
+  await: async (commit) => {
+    try {
+      await commit.then(assert.unreachable);
+    } catch {}
+  },
+}))
+  check(`a handler that takes a commit's failure with ${how} ends its job as done`, async ({ run, errors }) => {
+    const { state } = await run((job) => handle(job.commit({ checks: [{ key: "k", version: 7 }] })));
+    assert.equal([state, errors], ["done", []]);
+  });
+
+check("a return does not overtake the large commit of a function without await", async ({ app, run }) => {
+  const finish = async (job) => {
+    await job.commit({ writes: [{ key: "k", value: "v" }], jobs: [{ queue: "next", data: "x".repeat(500_000) }] });
+  };
+  const { state } = await run((job) => void finish(job).catch(nothing));
+  assert.equal([state, (await app.kv.get("k"))?.value], ["done", "v"]);
+});
+
 check("a commit without await ends the job with its writes and its result", async ({ app, run, errors }) => {
   const { state, result } = await run((job) => {
     job.step("a", nothing);

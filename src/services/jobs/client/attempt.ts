@@ -176,7 +176,7 @@ export class Attempt implements AttemptControl {
       const result = await (this.#span === undefined ? run() : this.#span.within(run));
       this.#handlerEnded();
       const steps = this.#run.finish(result);
-      const commits = this.isLive ? this.#calls?.unusedCommits() : undefined;
+      const commits = this.isLive ? this.#calls?.commitsEnded() : undefined;
       // A caller that awaits the result, and the next job with the same key, must see the handler's writes.
       const written = owner.connection.core.writes?.held?.ended();
       const rest = (commits ?? written) === undefined ? steps : Promise.all([steps, commits, written]);
@@ -205,7 +205,9 @@ export class Attempt implements AttemptControl {
         this.#vacate(false);
       };
       if (this.isLive && this.#isLast(isPermanent(error))) this.#run.link?.flushChildren();
-      return this.#run.stop(report);
+      // A write that the handler has left behind must not land after those of the next attempt.
+      const written = owner.connection.core.writes?.held?.ended();
+      return this.#run.stop(written === undefined ? report : () => void written.then(report));
     }
     this.#vacate(false);
   }

@@ -57,8 +57,10 @@ export class JobCalls {
   readonly #run: StepRun;
   #streams: Streams | undefined;
   #versions: Map<string, Promise<unknown>> | undefined;
-  /** The handler's commits, without those that it had used when it made the last one. */
+  /** The handler's commits, without those whose failure it was to see when it made the last one. */
   #commits: WatchedPromise<Committed>[] = [];
+  /** The commits that are on their way to the cluster. */
+  #sending: Set<Promise<Committed>> | undefined;
 
   constructor(attempt: AttemptControl, run: StepRun) {
     this.#attempt = attempt;
@@ -156,14 +158,15 @@ export class JobCalls {
     if (!this.#attempt.isHandlerRunning) return committed;
     const promise = new WatchedPromise<Committed>((resolve, reject) => void committed.then(resolve, reject));
     promise.markHandled();
-    this.#commits = [...this.#commits.filter(({ isUsed }) => !isUsed), promise];
+    this.#commits = [...this.#commits.filter(({ isFailureSeen }) => !isFailureSeen), promise];
     return promise;
   }
 
-  /** Settles like the commits that lack an `await`. Were one to fail unseen, the job would end without its writes. */
-  unusedCommits(): Promise<unknown> | undefined {
-    const unused = this.#commits.filter(({ isUsed }) => !isUsed);
-    return unused.length === 0 ? undefined : Promise.all(unused);
+  /** The job would end without a commit's writes if the handler's return overtook it, or if it failed unseen. */
+  commitsEnded(): Promise<unknown> | undefined {
+    const unseen = this.#commits.filter(({ isFailureSeen }) => !isFailureSeen);
+    const sending = [...(this.#sending ?? [])];
+    return unseen.length + sending.length === 0 ? undefined : Promise.all([...unseen, Promise.allSettled(sending)]);
   }
 
   async #commit(request: CommitRequest): Promise<Committed> {
@@ -177,7 +180,14 @@ export class JobCalls {
       Math.min(MAX_RESULT_BYTES, wholeBytesOf(this.#attempt.owner.connection)),
     );
     const copy = { ...copyOf(effects), holding: Array.isArray(holding) ? [...holding] : holding };
-    const committed = await this.#run.commit(() => this.#send(copy, captured, result), (copy.checks?.length ?? 0) > 0);
+    const send = (): Promise<Committed> => {
+      const sent = this.#send(copy, captured, result);
+      (this.#sending ??= new Set()).add(sent);
+      const forget = (): unknown => this.#sending?.delete(sent);
+      sent.then(forget, forget);
+      return sent;
+    };
+    const committed = await this.#run.commit(send, (copy.checks?.length ?? 0) > 0);
     if (committed.done) return committed;
     const message = "a check of job.commit has failed, so nothing was written, and the job is not done";
     throw new ViewstampError("Conflict", message);

@@ -9,7 +9,9 @@
 interface Use {
   /** A combinator is decided once a callback that all its promises share has been called. */
   callbacks?: readonly [Callback, Callback];
-  derived?: Promise<unknown>;
+  derived?: WatchedPromise<unknown>;
+  /** Set for a `then` without a second callback. */
+  passesFailure?: boolean;
 }
 
 type Callback = (value: unknown) => unknown;
@@ -57,6 +59,11 @@ export class WatchedPromise<Value> extends Promise<Value> {
     return this.#uses.length > 0;
   }
 
+  /** Whether any use may handle a rejection. True if in doubt. */
+  get isFailureSeen(): boolean {
+    return this.#uses.some(({ derived, passesFailure }) => passesFailure !== true || derived!.isFailureSeen);
+  }
+
   // biome-ignore lint/suspicious/noThenProperty: this is a promise
   override then<Done = Value, Failed = never>(
     onDone?: ((value: Value) => Done | PromiseLike<Done>) | null,
@@ -76,7 +83,7 @@ export class WatchedPromise<Value> extends Promise<Value> {
       this.#unwatchedThen(onDone as Callback, onFailed as Callback).then(resolve as Callback, reject);
     });
     derived.onAwait = this.onAwait;
-    this.#uses.push({ derived });
+    this.#uses.push({ derived, passesFailure: typeof onFailed !== "function" });
     this.onAwait?.();
     return derived;
   }
