@@ -29,6 +29,8 @@ export interface Attempt extends BatchedCall {
 
 /** Follows and ends one attempt. An `AbortSignal` is slow to create on Node, so only requests have one. */
 export interface OpenAttempt {
+  /** The index of its address. */
+  readonly node: number;
   /** Set once the attempt is sent. */
   transfer?: Transfer;
   isCancelled?: true;

@@ -151,12 +151,12 @@ class Attempts {
     const maxOpen = urls.length > 1 ? 3 : 2;
     const [oldest] = open;
     if (oldest && open.size >= maxOpen) this.#cancel(oldest);
-    const attempt: OpenAttempt = {};
+    if (this.#started === 1) cluster.avoid(this.#firstNode);
+    node ??= (this.#firstNode + this.#started++) % urls.length;
+    const attempt: OpenAttempt = { node };
     this.#silent = open.size === 0 ? 0 : this.#silent + 1;
     open.add(attempt);
     this.#first ??= attempt;
-    if (this.#started === 1) cluster.avoid(this.#firstNode);
-    node ??= (this.#firstNode + this.#started++) % urls.length;
     this.#startAfter(backoffMs(silenceMs, this.#silent, { maxDoublings: MAX_SILENCE_DOUBLINGS }));
     this.#ask(node, attempt).catch((error) => attempt.isCancelled || this.#fail(error));
   }
@@ -179,11 +179,16 @@ class Attempts {
 
   /** Calls without a cohort are about locks or streams. They wait on purpose or must not be late, so load is ignored. */
   #startIfSilent(): void {
-    const { environment, silenceMs, traffic } = this.#settings;
+    const { urls, fetch, environment, silenceMs, traffic } = this.#settings;
     const transfers = [...this.#open].flatMap(({ transfer }) => transfer ?? []);
     const busyUntil = Math.max(...transfers.map((transfer) => this.#busyUntilOf(transfer)));
     const leftMs = busyUntil + silenceMs - environment.now();
-    if (busyUntil > this.#busyUntil && leftMs > 0) {
+    // Only the time for an upload reaches into the future, and only then can a probe shorten the wait.
+    if (leftMs > silenceMs) {
+      for (const { node, transfer } of this.#open)
+        if (transfer) traffic.probe(transfer, urls[node]!, urls[(node + 1) % urls.length]!, fetch);
+      this.#startAfter(silenceMs / HEDGE_POLLS);
+    } else if (busyUntil > this.#busyUntil && leftMs > 0) {
       this.#busyUntil = busyUntil;
       this.#startAfter(leftMs, `after ${busyUntil}`);
     } else if (transfers.length === 0 || !this.#call.cohort || (this.#hedge ??= traffic.takeHedge(this.#deadline)))

@@ -5,6 +5,7 @@
  */
 import { MAX_BATCH_CALLS } from "../../kernel/client/http/batches.ts";
 import { MAX_CALL_MS } from "./checks.ts";
+import type { Network } from "./cluster-choice.ts";
 
 /** One HTTP request. The attempts in a batch share it. */
 export interface Transfer {
@@ -15,6 +16,19 @@ export interface Transfer {
   readonly isLarge: boolean;
   /** When a part of the response last arrived. */
   heardAt?: number;
+  /** The longest time that its upload has been allowed. The end of other uploads must not shorten it. */
+  uploadMs?: number;
+  probe?: Probe;
+}
+
+/** Tiny requests to a silent node and to another one. The uploads that were sent before it share it. */
+interface Probe {
+  readonly sentAt: number;
+  /**
+   * From this time the node counts as hung. The other node's answer sets it. It is infinite once the silent node has
+   * answered, or a request has failed.
+   */
+  hungAt?: number;
 }
 
 /** A call's right to further attempts beside its silent ones. It expires, because a Worker may end in mid-call. */
@@ -29,6 +43,10 @@ const CHARACTERS_PER_MS = 100;
 const MAX_HEDGES = 2 * MAX_BATCH_CALLS;
 /** A hedge that has not helped counts for this many times `silenceMs` after its call has ended. */
 const WASTED_SILENCES = 4;
+/** A probe ends after this many times `silenceMs`. */
+const PROBE_SILENCES = 4;
+/** A probe may share its connection with the uploads, so it gets this many times the other node's time on top. */
+const PROBE_MARGIN = 3;
 
 export class Traffic {
   readonly #now: () => number;
@@ -41,6 +59,8 @@ export class Traffic {
    * end in mid-call. There is at most one entry for each second of `MAX_CALL_MS`.
    */
   readonly #open: Map<number, number> = new Map();
+  /** The last probe of each address. */
+  readonly #probes: Map<string, Probe> = new Map();
   #sweptAt: number = -Infinity;
   #requests = 0;
 
@@ -79,12 +99,33 @@ export class Traffic {
     return sum;
   }
 
+  /** How long the request may take to leave. It shares the link with all other open ones. 0 at a hung node. */
+  uploadMs(transfer: Transfer): number {
+    const { isLarge, heardAt, probe, uploadMs = 0 } = transfer;
+    const isHung = (probe?.hungAt ?? Infinity) <= this.#now();
+    if (!isLarge || heardAt !== undefined || isHung) return 0;
+    return (transfer.uploadMs = Math.max(uploadMs, this.#sweep() / CHARACTERS_PER_MS));
+  }
+
   /**
-   * How long the request may take to leave. It shares the link with all other open ones. A probe could not shorten this
-   * time, because it would wait behind the uploads for the link, or for one of a browser's six connections to the node.
+   * Tells a hung node from a slow link, which would delay the answer of the `other` address too. In a browser, silence
+   * proves nothing, because the probe may wait behind the uploads for one of the six connections to the node.
    */
-  uploadMs({ isLarge, heardAt }: Transfer): number {
-    return isLarge && heardAt === undefined ? this.#sweep() / CHARACTERS_PER_MS : 0;
+  probe(transfer: Transfer, url: string, other: string, fetch: Network["fetch"]): void {
+    if (transfer.probe || url === other || "isSecureContext" in globalThis) return;
+    transfer.probe = this.#probes.get(url);
+    if (transfer.probe && transfer.probe.sentAt > transfer.sentAt) return;
+    const probe: Probe = { sentAt: this.#now() };
+    this.#probes.set(url, (transfer.probe = probe));
+    const signal = AbortSignal.timeout(Math.ceil(PROBE_SILENCES * this.#silenceMs));
+    const ask = async (url: string): Promise<Response> =>
+      fetch(`${url}/livez`, { method: "HEAD", redirect: "manual", signal });
+    const end = (): void => void (probe.hungAt = Infinity);
+    ask(url).then(end, end);
+    ask(other).then(() => {
+      const now = this.#now();
+      probe.hungAt ??= now + this.#silenceMs + PROBE_MARGIN * (now - probe.sentAt);
+    }, end);
   }
 
   answered({ number }: Transfer): void {

@@ -47,7 +47,9 @@ export interface EdgeClientOptions {
    * Three things do not count as silence, because another attempt would only slow the call down: a response that is
    * still arriving, a wait while this client's earlier calls are being answered, and the upload of 16 kB or more. For
    * an upload, the client allows a second for each 100 kB that it has in flight, up to half of the call's remaining
-   * time. So fifty concurrent calls of 20 kB leave a hung node after 11 seconds.
+   * time. Meanwhile it sends `HEAD /livez` to the silent address and to the next one. If only the next one answers, the
+   * uploads leave after about twice `silenceMs`. A browser sends no such probe, so there fifty concurrent calls of 20 kB
+   * leave a hung node after 11 seconds.
    *
    * At most 256 calls at a time ask a second node in this way. Lock requests and renewals are exempt from that limit.
    */

@@ -18,9 +18,16 @@ const PIECE = 20_000;
 
 /**
  * All requests share a link of `bytesPerMs`. The cluster serves one call in `callMs`, after a stall of `stallMs`. A
- * call's input is the length of its reply, and some padding.
+ * call's input is the length of its reply, and some padding. A probe takes the link, and then `probeMs`.
  */
-function world({ bytesPerMs = Infinity, callMs = 0, stallMs = 0, intercept = () => {}, ...options } = {}) {
+function world({
+  bytesPerMs = Infinity,
+  callMs = 0,
+  stallMs = 0,
+  probeMs = () => 0,
+  intercept = () => {},
+  ...options
+} = {}) {
   const clock = new VirtualClock();
   const now = () => clock.now();
   Object.assign(systemClock, { now, wallNow: now, setTimer: clock.setTimer.bind(clock), random: () => 0 });
@@ -28,7 +35,7 @@ function world({ bytesPerMs = Infinity, callMs = 0, stallMs = 0, intercept = () 
   const steps = new Map<number, Promise<void>>();
   const until = (at: number) =>
     steps.getOrInsertComputed(10 * Math.ceil(at / 10), (step) => new Promise((resolve) => clock.at(step, resolve)));
-  let [linkFreeAt, clusterFreeAt, sentCalls] = [0, stallMs, 0];
+  let [linkFreeAt, clusterFreeAt, sentCalls, probes] = [0, stallMs, 0, 0];
   const cross = (bytes: number) => until((linkFreeAt = Math.max(linkFreeAt, now() - 10) + bytes / bytesPerMs));
   const serve = async (body: string) => {
     await until((clusterFreeAt = Math.max(clusterFreeAt, now()) + callMs));
@@ -46,6 +53,12 @@ function world({ bytesPerMs = Infinity, callMs = 0, stallMs = 0, intercept = () 
   }
   const fetch = async (url: string, init) => {
     const { body, signal } = init;
+    if (url.endsWith("/livez")) {
+      probes++;
+      await (intercept(url, init) ?? cross(200));
+      await until(now() + probeMs(url));
+      return new Response();
+    }
     const calls = url.endsWith("/batch") ? JSON.parse(body).calls : undefined;
     sentCalls += calls?.length ?? 1;
     const instead = intercept(url, init);
@@ -73,7 +86,7 @@ function world({ bytesPerMs = Infinity, callMs = 0, stallMs = 0, intercept = () 
     await clock.advance(60_000);
     return Promise.all(calls);
   };
-  return { call, run, until, sent: () => sentCalls };
+  return { call, run, until, sent: () => sentCalls, probes: () => probes };
 }
 
 const times = (length: number, make) => Array.from({ length }, make);
@@ -149,9 +162,69 @@ test("a large upload leaves a dead node in time, and a download one that dies ha
   assert.equal(await download.run([download.call(0, 100)]), [1700]);
 });
 
-test("uploads leave a dead node a second later for each 100 kB in flight", async () => {
-  const { call, run } = world({ intercept: hangsAtA });
-  assertAllWithin(await run(times(50, () => call(20_000))), 11_100);
+test("uploads of any size leave a hung node after twice silenceMs, at the cost of two probes", async () => {
+  for (const options of [{}, BATCHING])
+    for (const [count, bytes] of [
+      [50, 20_000],
+      [200, 20_000],
+      [1, 6e6],
+    ]) {
+      const { call, run, sent, probes } = world({ intercept: hangsAtA, ...options });
+      assertAllWithin(await run(times(count, () => call(bytes))), 2200);
+      assert.equal([sent(), probes()], [2 * count, 2]);
+    }
+});
+
+test("a steady flow of uploads leaves a hung node as soon, with two probes a second", async () => {
+  const { call, run, until, probes } = world({ intercept: hangsAtA });
+  assertAllWithin(await run(times(100, (_, index) => until(50 * index).then(() => call(20_000)))), 2200);
+  assert.ok(probes() <= 12, `${probes()} probes`);
+});
+
+test("an upload is sent once although probes are slow, fail or get no answer", async () => {
+  const atProbes = (answer) => (url: string) => (url.endsWith("/livez") ? answer() : undefined);
+  for (const options of [
+    { probeMs: () => 3000 },
+    { probeMs: (url: string) => (url.startsWith("http://a") ? 900 : 0) },
+    { probeMs: (url: string) => (url.startsWith("http://a") ? 2500 : 500) },
+    { intercept: atProbes(hang) },
+    { intercept: atProbes(() => Promise.reject(new TypeError("fetch failed"))) },
+    { intercept: (url: string) => (url.startsWith("http://a") ? undefined : hang()) },
+  ]) {
+    const { call, run, sent, probes } = world({ bytesPerMs: 500, ...options });
+    assertAllWithin(await run([call(6e6)]), 12_100);
+    assert.equal([sent(), probes()], [1, 2]);
+  }
+});
+
+test("quick uploads, small calls, downloads and a client with one address send no probe", async () => {
+  for (const [options, upBytes, downBytes] of [
+    [{}, 6e6, 0],
+    [{ stallMs: 5000 }, 0, 0],
+    [{ bytesPerMs: 500 }, 20_000, 3e6],
+    [{ bytesPerMs: 500, cluster: "a:1" }, 3e6, 0],
+  ]) {
+    const { call, run, probes } = world(options);
+    assertAllWithin(await run([call(upBytes, downBytes)]), 7000);
+    assert.is(probes(), 0);
+  }
+});
+
+test("a stalled cluster whose nodes answer probes gets each upload once", async () => {
+  const { call, run, sent } = world({ callMs: 8, stallMs: 5000 });
+  assertAllWithin(await run(times(200, () => call(20_000))), 6700);
+  assert.is(sent(), 200);
+});
+
+test("in a browser, uploads leave a dead node a second later for each 100 kB in flight", async () => {
+  globalThis.isSecureContext = false;
+  try {
+    const { call, run, probes } = world({ intercept: hangsAtA });
+    assertAllWithin(await run(times(50, () => call(20_000))), 11_100);
+    assert.is(probes(), 0);
+  } finally {
+    delete globalThis.isSecureContext;
+  }
 });
 
 test("the requests of a Worker that ended in mid-call do not delay later failovers", async () => {
