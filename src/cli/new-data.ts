@@ -148,6 +148,7 @@ export async function replaceData(
   });
   const temporary = await makeData(newBeside(resolve(directory)), cluster, member, signal);
   try {
+    recordGuard(temporary, recordedGuard(directory));
     await inherit(temporary, directory);
     await unlock();
     await renameDirectory(directory, oldDirectory);
@@ -173,13 +174,12 @@ async function putBack(directory: string, oldDirectory: string, temporary: strin
   await discard([temporary]);
 }
 
-/** The new directory gets the owner, the mode, the `.gitignore` and the need for a secret of the old one. */
+/** The new directory gets the owner, the mode and the `.gitignore` of the old one. */
 async function inherit(directory: string, old: string): Promise<void> {
   const { uid, gid, mode } = await stat(old);
   // A link is not followed, because this may run as root on another user's directory.
   const ignore = await lstat(join(old, GIT_IGNORE)).catch(() => undefined);
   if (ignore?.isFile()) await copyFile(join(old, GIT_IGNORE), join(directory, GIT_IGNORE));
-  recordGuard(directory, recordedGuard(old));
   await chmod(directory, mode & 0o777);
   // Only root can give files away.
   if (process.getuid?.() !== 0) return;
@@ -248,6 +248,8 @@ async function fill(directory: string, cluster: NewCluster, { incarnation }: Mem
   const storage = fileStorage(directory);
   await callAsync<DurableState>((opened) => storage.open(opened));
   try {
+    // First, so that the syncs of the data make the record's name durable too.
+    if (cluster.isSecured) recordGuard(directory, { secrets: [], allowAnonymous: false });
     await runAsync(writeNewData(storage, cluster, incarnation));
   } finally {
     await callAsync((closed) => storage.close(closed));

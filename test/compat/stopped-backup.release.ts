@@ -1,11 +1,12 @@
 // A backup of a stopped directory is a way back: the release that wrote the directory restores it and runs on it.
 import { createHash } from "node:crypto";
-import { mkdtempSync, readFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { verifyFile } from "../../src/cli/backup/file.ts";
 import { BLOCK_HEAD_BYTES, ID_OFFSET } from "../../src/kernel/storage/blocks.ts";
+import { recordGuard } from "../../src/kernel/storage/file/secured.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { freePorts } from "../harness/ports.ts";
 import { bundleFolder } from "../harness/program.ts";
@@ -33,9 +34,9 @@ const DIGESTS = {
 
 const scratch = bundleFolder();
 
-async function save(name: ReleaseName): Promise<string> {
+async function save(name: ReleaseName, data = join(RELEASES[name].fixture, "a")): Promise<string> {
   const file = join(mkdtempSync(join(scratch, name)), "backup");
-  const { code, err } = await viewstamp("snapshot", "save", file, "--data", join(RELEASES[name].fixture, "a"));
+  const { code, err } = await viewstamp("snapshot", "save", file, "--data", data);
   assert.is(code, 0, err);
   return file;
 }
@@ -77,6 +78,15 @@ test(`${LAST_RELEASE} restores a backup of its stopped directory`, async () => {
     node.signal("SIGKILL");
     await node.exited;
   }
+});
+
+test(`${LAST_RELEASE} restores a backup that records the need for a secret`, async () => {
+  const [{ cli }, data] = [await buildRelease(LAST_RELEASE), join(scratch, "secured")];
+  cpSync(join(RELEASES[LAST_RELEASE].fixture, "a"), data, { recursive: true });
+  recordGuard(data, { secrets: [], allowAnonymous: false });
+  const file = await save(LAST_RELEASE, data);
+  assert.ok((await verifyFile(file)).isSecured);
+  await restore(cli, file, { a: `ws://127.0.0.1:${await freePorts(1)}` }, join(scratch, "restored-secured"));
 });
 
 test.run();

@@ -5,27 +5,41 @@
 
 import { stat } from "node:fs/promises";
 import { basename, dirname, resolve } from "node:path";
+import { requiresCredential } from "../../hosting/host/guard.ts";
 import { type DownloadedState, downloadState } from "../../kernel/client/admin/backup.ts";
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
 import { asStorageError, Corruption, OtherKind } from "../../kernel/storage/errors.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
+import { recordedGuard } from "../../kernel/storage/file/secured.ts";
 import { runAsync } from "../../kernel/storage/steps.ts";
 import { systemEnvironment } from "../../kernel/time/environment.ts";
-import type { ClusterAccess } from "../connection.ts";
+import type { Arguments } from "../arguments.ts";
+import { accessOf, type ClusterAccess, timeoutOf } from "../connection.ts";
 import { UsageError } from "../exit-codes.ts";
 import { type Backup, BackupEncoder, BackupWriter, readBackup } from "../offline/backup.ts";
 
 /** The cluster to copy. `timeoutMs` limits the wait for each chunk. */
 export interface BackupSource extends ClusterAccess {
   readonly timeoutMs: number;
+  /** The directory by which the node is reached, if any. */
+  readonly directory?: string | undefined;
 }
 
 /** Passes each chunk of a state to `take`. */
 export type CopyState = (take: (chunk: Uint8Array) => Promise<void>, signal?: AbortSignal) => Promise<DownloadedState>;
 
-export function runningState(source: BackupSource): CopyState {
-  return (take, signal) =>
-    downloadState({ ...source, environment: systemEnvironment, take, ...(signal && { signal }) });
+export function backupSourceOf(args: Arguments): BackupSource {
+  return { ...accessOf(args), timeoutMs: timeoutOf(args), ...(args.reached && { directory: args.text("data") }) };
+}
+
+export function runningState({ directory, ...source }: BackupSource): CopyState {
+  return async (take, signal) => {
+    const state = await downloadState({ ...source, environment: systemEnvironment, take, ...(signal && { signal }) });
+    // A node without a port may run on a secured directory without the secret.
+    return directory !== undefined && requiresCredential(recordedGuard(directory))
+      ? { ...state, isSecured: true }
+      : state;
+  };
 }
 
 /** The file appears only once it is complete and durable. */
@@ -44,8 +58,8 @@ export async function saveToFile(file: string, copy: CopyState, signal: AbortSig
   try {
     await written(writer.begin());
     const copied = await copy(take, signal);
-    const { at, clusterId, machines } = copied;
-    await written(writer.finish({ clusterId, at, savedAt, machines }));
+    const { at, clusterId, machines, isSecured } = copied;
+    await written(writer.finish({ clusterId, at, savedAt, machines }, isSecured));
     return copied;
   } catch (error) {
     // Report the first error, not those of the clean-up. The last write must finish before the file is closed.
@@ -73,8 +87,8 @@ export async function saveToStream(
   };
   const take = async (chunk: Uint8Array): Promise<void> => append(encoder.chunk(chunk));
   const copied = await copy(take);
-  const { at, clusterId, machines } = copied;
-  append(encoder.end({ clusterId, at, savedAt, machines }));
+  const { at, clusterId, machines, isSecured } = copied;
+  append(encoder.end({ clusterId, at, savedAt, machines }, isSecured));
   return { ...copied, bytes };
 }
 

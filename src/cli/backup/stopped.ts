@@ -5,6 +5,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { requiresCredential } from "../../hosting/host/guard.ts";
 import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { ReplicatedMachine } from "../../kernel/protocol/machine.ts";
 import { oldestOf } from "../../kernel/protocol/machine-versions.ts";
@@ -14,6 +15,7 @@ import type { DiskReader, FileInfo } from "../../kernel/storage/disk.ts";
 import { asStorageError } from "../../kernel/storage/errors.ts";
 import { examine, hasBegun } from "../../kernel/storage/examination.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
+import { recordedGuard } from "../../kernel/storage/file/secured.ts";
 import { readResult } from "../../kernel/storage/result-file.ts";
 import { readChunk, type StoredSnapshot } from "../../kernel/storage/snapshot-reader.ts";
 import { callAsync, runAsync } from "../../kernel/storage/steps.ts";
@@ -54,6 +56,7 @@ export async function stoppedState(
     );
   const entries = snapshot !== undefined && stored.isReplacedBy(snapshot.note.at) ? [] : durable.entries;
   const state = await execute(disk, machine, snapshot, { ...durable, entries }).catch(failed);
+  const isSecured = requiresCredential(recordedGuard(directory));
   return async (take, signal) => {
     let chunks = 0;
     for (const chunk of { [Symbol.iterator]: () => state.snapshot() }) {
@@ -61,7 +64,7 @@ export async function stoppedState(
       await take(chunk);
       chunks++;
     }
-    return { at: state.applied, chunks, clusterId: durable.identity!.clusterId!, machines: state.versions };
+    return { at: state.applied, chunks, clusterId: durable.identity!.clusterId!, machines: state.versions, isSecured };
   };
 }
 

@@ -42,7 +42,8 @@ async function restore(
   for (const [id, directory] of named) directories.push([id, await emptyDirectory(directory)]);
   checkApart(directories);
   const members = directories.map(([id]): Member => ({ id, incarnation: newIncarnation(), url: urls[id]! }));
-  const cluster = clusterFromBackup(newClusterId(), savedState(disk, backup), members, skip);
+  const { isSecured } = backup;
+  const cluster = { ...clusterFromBackup(newClusterId(), savedState(disk, backup), members, skip), isSecured };
   const wanted = directories.map(([, directory], index) => ({ directory, member: members[index]! }));
   await interruptible((interrupted) => createDirectories(cluster, wanted, interrupted));
   for (const { directory, member } of wanted) if (member.url === NO_ADDRESS) await hideFromGit(directory);
@@ -60,7 +61,7 @@ function savedState(disk: DiskReader, backup: Backup): SavedState {
 
 function printRestored(
   { clusterId, snapshot: moved }: NewCluster,
-  { info }: Backup,
+  { info, isSecured }: Backup,
   directories: readonly (readonly [id: string, directory: string])[],
   ids: readonly string[],
   args: Arguments,
@@ -77,6 +78,7 @@ function printRestored(
   );
   terminal.data(`the log continues at ${viewstampText(at)}`);
   for (const [id, directory] of directories) terminal.data(`${id}: ${directory}`);
+  if (isSecured) terminal.data("the old cluster required a secret, so start the new one with a secret too");
   const others = ids.filter((id) => !directories.some(([one]) => one === id));
   if (others.length > 0)
     terminal.data(`start ${others.join(" ")} with empty directories, and keep their old ones elsewhere`);

@@ -13,11 +13,10 @@ import { ViewstampError } from "../../kernel/protocol/errors.ts";
 import { systemEnvironment } from "../../kernel/time/environment.ts";
 import type { Arguments } from "../arguments.ts";
 import { newestView } from "../ask-cluster.ts";
-import type { BackupSource } from "../backup/file.ts";
+import { type BackupSource, backupSourceOf } from "../backup/file.ts";
 import { isS3, s3StoreOf } from "../backup/s3.ts";
 import { BackupSchedule, type ScheduleEvent } from "../backup/schedule.ts";
 import { type BackupStore, directoryStore } from "../backup/store.ts";
-import { accessOf, timeoutOf } from "../connection.ts";
 import { exitCode, messageOf, UsageError } from "../exit-codes.ts";
 import { onInterruption } from "../interruption.ts";
 import type { OptionSpecs } from "../option-spec.ts";
@@ -41,7 +40,7 @@ export async function schedule(location: string, args: Arguments, terminal: Term
   const keep = args.integer("keep", undefined, 1);
   const address = args.has("metrics") ? metricsAddress(args.text("metrics")) : undefined;
   const store = isS3(location) ? s3StoreOf(location, args) : directoryStore(await existingDirectory(location));
-  const source = { ...accessOf(args), timeoutMs: timeoutOf(args) };
+  const source = backupSourceOf(args);
   const view = await newestView(source, source.timeoutMs);
   if (view instanceof ViewstampError) throw view;
   const log: Log = (event, text, fields) => {
@@ -76,7 +75,7 @@ export async function schedule(location: string, args: Arguments, terminal: Term
  * time that `work` returns, because the fault may be its own, such as an expired token or a full disk.
  */
 async function whileElected(
-  source: BackupSource,
+  { directory: _, ...access }: BackupSource,
   { id, location }: BackupStore,
   stopped: AbortSignal,
   log: Log,
@@ -84,7 +83,7 @@ async function whileElected(
 ): Promise<void> {
   const onTrouble = (error: Error | undefined): void =>
     error === undefined ? log("connected", "connected again") : log("warning", `waiting: ${messageOf(error)}`);
-  await using locks = await connectLocks({ ...source, owner: `${hostname()} ${process.pid}`, lazy: true, onTrouble });
+  await using locks = await connectLocks({ ...access, owner: `${hostname()} ${process.pid}`, lazy: true, onTrouble });
   const lead = async (): Promise<number> => {
     await using election = locks.elect(`viewstamp/snapshot-schedule/${id}`, { signal: stopped });
     log("standby", `standing for election to save to ${location}`);

@@ -13,12 +13,20 @@ import { Corruption } from "../../kernel/storage/errors.ts";
 import { withSystem } from "../../services/gateway/assembly.ts";
 import type { Arguments } from "../arguments.ts";
 import { compressionText } from "../backup/compression.ts";
-import { type CopyState, runningState, saveToFile, saveToStream, sizeOf, verifyFile } from "../backup/file.ts";
+import {
+  backupSourceOf,
+  type CopyState,
+  runningState,
+  saveToFile,
+  saveToStream,
+  sizeOf,
+  verifyFile,
+} from "../backup/file.ts";
 import { isS3, s3Options, s3StoreOf } from "../backup/s3.ts";
 import { stoppedState } from "../backup/stopped.ts";
 import { stoppedDirectory, withDirectory } from "../by-directory.ts";
 import { type Command, jsonOption } from "../command.ts";
-import { accessOf, clientOptions, clusterOption, dataOption, timeoutOf, timeoutOption } from "../connection.ts";
+import { clientOptions, clusterOption, dataOption, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
@@ -85,6 +93,7 @@ export const snapshot: Command = {
       "first. The nodes in --data start with the state; start the others with empty directories and they catch up. " +
       "Run restore only once, even for nodes on several machines, because each run creates a different cluster. " +
       "Restored sessions and their locks end when their TTL expires. The exit code is 6 if FILE is corrupt.",
+    "If the old cluster required a secret, a restored node opens its port only with a secret or --allow-anonymous.",
     "Fencing tokens and session ids are derived from log indexes, so --skip must exceed the number of entries " +
       "committed since the backup. The default also covers an earlier restore of the same FILE, if that cluster " +
       "averaged fewer than 1000 entries per second. If it did not, or if the cluster that you replace was restored " +
@@ -122,9 +131,8 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
 }
 
 async function sourceOf(args: Arguments, terminal: Terminal): Promise<CopyState> {
-  const timeoutMs = timeoutOf(args);
   const stopped = await stoppedDirectory(args);
-  if (stopped === undefined) return runningState({ ...accessOf(await withDirectory(args, terminal)), timeoutMs });
+  if (stopped === undefined) return runningState(backupSourceOf(await withDirectory(args, terminal)));
   const maxReplyBytes = args.integer("max-body-bytes", CORE_DEFAULTS.maxBodyBytes);
   const machine = replicated(withSystem(await machinesOf(args, "all")), { maxReplyBytes });
   return await stoppedState(stopped, machine, (text) => terminal.message(`viewstamp: ${text}`));

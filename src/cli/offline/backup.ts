@@ -32,6 +32,12 @@ export interface BackupInfo {
 const infoSchema: Schema<BackupInfo> = v.strictObject({ clusterId, at: viewstamp, savedAt: count, machines: versions });
 const endSchema = v.strictObject({ info: infoSchema, chunks: count });
 
+/**
+ * The watermark of the last block if the cluster required a secret; all others are 0. Earlier releases refuse a new
+ * field in that block's content, but ignore a backup's watermarks.
+ */
+const SECURED = 1;
+
 /** Produces the bytes of a backup file in order: the head, each chunk, and the end. */
 export class BackupEncoder {
   readonly #id: FileId;
@@ -53,8 +59,8 @@ export class BackupEncoder {
     return block;
   }
 
-  end(info: BackupInfo): Uint8Array {
-    return blockOf(encodeValue({ info, chunks: this.#chunks }), this.#id, this.#offset, 0);
+  end(info: BackupInfo, isSecured: boolean): Uint8Array {
+    return blockOf(encodeValue({ info, chunks: this.#chunks }), this.#id, this.#offset, isSecured ? SECURED : 0);
   }
 }
 
@@ -92,8 +98,8 @@ export class BackupWriter {
     await runAsync(checkFreeSpace(this.#disk));
   }
 
-  async finish(info: BackupInfo): Promise<void> {
-    await this.#append(this.#encoder.end(info));
+  async finish(info: BackupInfo, isSecured: boolean = false): Promise<void> {
+    await this.#append(this.#encoder.end(info, isSecured));
     await callAsync((done) => this.#file!.sync(done));
     await this.#close();
     await callAsync((done) => this.#disk.rename(this.#temporary, this.#name, done));
@@ -133,6 +139,8 @@ export async function syncBackupDirectory(disk: Disk): Promise<void> {
 /** A verified backup, with the offsets of its chunks. */
 export interface Backup {
   readonly info: BackupInfo;
+  /** Whether the cluster required a secret. A backup that 0.15.0 or an earlier release saved does not record that. */
+  readonly isSecured: boolean;
   readonly name: string;
   readonly id: FileId;
   readonly offsets: readonly number[];
@@ -143,14 +151,16 @@ export interface Backup {
 export function* readBackup(disk: DiskReader, name: string, bytes: number): Steps<Backup> {
   const { id } = yield* readFileHead(disk, name, "backup");
   let last = new Uint8Array(0);
+  let isSecured = false;
   const offsets: number[] = [];
-  yield* scanWhole(disk, { name, id, from: HEAD_BYTES, limit: bytes }, ({ content, offset }) => {
+  yield* scanWhole(disk, { name, id, from: HEAD_BYTES, limit: bytes }, ({ content, offset, watermark }) => {
     offsets.push(offset);
     last = content.slice();
+    isSecured = watermark === SECURED;
   });
   const end = tryDecoding(() => parse(endSchema, decodeValue(last), "backup"));
   if (end?.chunks !== offsets.length - 1) throw new Corruption(`${name} is incomplete`);
-  return { info: end.info, name, id, offsets: offsets.slice(0, -1), bytes };
+  return { info: end.info, isSecured, name, id, offsets: offsets.slice(0, -1), bytes };
 }
 
 export function* readBackupChunk(

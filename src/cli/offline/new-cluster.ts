@@ -34,6 +34,8 @@ export const DEFAULT_SKIP: number = 2 ** 32;
 
 /** The data that every node of the new cluster starts with, apart from its own identity. */
 export interface NewCluster {
+  /** Whether its directories record that their nodes need a secret. */
+  readonly isSecured?: boolean;
   readonly clusterId: ClusterId;
   readonly view: View;
   /** The versions that the log starts with. If `undefined`, each node assumes the oldest that its build supports. */

@@ -2,7 +2,7 @@
  * A node without a secret may be reachable only from its own machine, unless `allowAnonymous` is set.
  *
  * A data directory records that its node ran with a secret, so that a forgotten variable cannot open the node's port to
- * everyone. A restored backup and a user's own storage have no such record.
+ * everyone. A backup carries the record into the restored directories. A user's own storage has none.
  * @module
  */
 import { invalidOption } from "../protocol/option-checks.ts";

@@ -439,6 +439,8 @@ export interface NodeStatus {
     | undefined;
   /** The peers and clients that are connected without proof, while a node with a secret allows that. */
   readonly anonymous?: readonly string[] | undefined;
+  /** Present if the node has a secret and also `allowAnonymous`. */
+  readonly allowsAnonymous?: boolean | undefined;
   /** On a primary: by how many entries each backup and learner is behind its log. */
   readonly lag?: readonly { readonly id: NodeId; readonly entries: number }[] | undefined;
   /** Present if this process has computed other results than the cluster served, also after the repair. */

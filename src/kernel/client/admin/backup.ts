@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Declined } from "../../protocol/client-messages.ts";
+import type { Declined, NodeStatus } from "../../protocol/client-messages.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
@@ -41,6 +41,8 @@ export interface DownloadedState {
   readonly clusterId: ClusterId;
   /** The machine versions that the state belongs to. */
   readonly machines: readonly MachineVersion[];
+  /** Whether the cluster refuses callers without a credential. */
+  readonly isSecured: boolean;
 }
 
 /**
@@ -154,20 +156,26 @@ async function downloadOver(
       await sleep(environment, Math.min(RETRY_MS, leftMs), signal);
     }
   };
-  const askMachines = async (): Promise<MachineVersion[]> =>
-    (await ask({ type: "askStatus" }, "status")).status.machines.map(({ name, version }) => ({ name, version }));
+  const askStatus = async (): Promise<NodeStatus> => (await ask({ type: "askStatus" }, "status")).status;
 
-  const machines = await askMachines();
+  const status = await askStatus();
+  const machines = versionsIn(status);
+  // Only a node with a secret has the list. A node of 0.15.0 shows `allowAnonymous` only by the callers in that list.
+  const isSecured = status.anonymous?.length === 0 && status.allowsAnonymous !== true;
   for (let first: Viewstamp | undefined; ; chunks++) {
     const { at, index, isEnd, body } = await ask({ type: "copy", next: chunks }, "copied");
     first ??= at;
     if (index !== chunks || !sameViewstamp(first, at))
       throw new ViewstampError("BadMessage", `${node.url} sent a chunk of the backup out of order`);
     if (isEnd) {
-      if (sameVersions(await askMachines(), machines)) return { at, chunks, machines };
+      if (sameVersions(versionsIn(await askStatus()), machines)) return { at, chunks, machines, isSecured };
       throw new ViewstampError("Busy", `${node.url}: the machines were upgraded during the backup; try again`);
     }
     await take(body);
     deadline = environment.now() + timeoutMs;
   }
+}
+
+function versionsIn({ machines }: NodeStatus): MachineVersion[] {
+  return machines.map(({ name, version }) => ({ name, version }));
 }

@@ -245,6 +245,7 @@ const status: Schema<NodeStatus> = v.object({
     }),
   ),
   anonymous: v.optional(v.array(text)),
+  allowsAnonymous: v.optional(flag),
   lag: v.optional(v.array(v.object({ id, entries: count }))),
   divergence: v.optional(
     v.object({

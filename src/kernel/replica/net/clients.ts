@@ -181,7 +181,9 @@ export class Clients {
       release: VERSION,
       recent: this.#options.recent(),
     });
-    return { ...message, status: guard === undefined ? status : { ...status, anonymous: this.#anonymous() } };
+    if (guard === undefined) return { ...message, status };
+    const access = { anonymous: this.#anonymous(), ...(guard.security.allowAnonymous && { allowsAnonymous: true }) };
+    return { ...message, status: { ...status, ...access } };
   }
 
   /** How many more clients would be admitted now. */
