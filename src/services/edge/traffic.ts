@@ -18,7 +18,7 @@ export interface Transfer {
   heardAt?: number;
   /** The longest time that its upload has been allowed. The end of other uploads must not shorten it. */
   uploadMs?: number;
-  probe?: Probe;
+  probe?: Probe | undefined;
 }
 
 /** Tiny requests to a silent node and to another one. The uploads that were sent before it share it. */
