@@ -100,6 +100,7 @@ test("a copy comes from the primary of the newest view, one chunk at a time", as
     chunks: 3,
     clusterId: "00000000000000cc",
     machines: [{ name: "kv", version: 2 }],
+    isSecured: false,
   });
   assert.equal(
     [taken, asked],
