@@ -2,7 +2,7 @@
  * What the guards of objects and arrays share. Such a guard is also the handler of its proxy.
  * @module
  */
-import { notPlain } from "./data.ts";
+import { isObject, notPlain } from "./data.ts";
 import { GUARD, Guard, guardBehind, INSPECT } from "./guard.ts";
 
 const TWINS_OBJECT = {};
@@ -142,8 +142,17 @@ function isFixed({ draft }: Guard, target: object): boolean {
   return draft?.fixedTarget === target;
 }
 
+const SHARED_FIELD: PropertyDescriptor = { value: 0, writable: true, enumerable: true, configurable: true };
+
+/**
+ * Only for a trap's result, which the engine copies. V8 keeps every such result until `Object.keys` returns, and a
+ * descriptor is larger than what the quota counts for a number or a flag, so those share one.
+ */
 export function fieldOf(value: unknown): PropertyDescriptor {
-  return { value, writable: true, enumerable: true, configurable: true };
+  if (isObject(value) || typeof value === "string")
+    return { value, writable: true, enumerable: true, configurable: true };
+  SHARED_FIELD.value = value;
+  return SHARED_FIELD;
 }
 
 /** `console.log` looks at a proxy's target, and not through its traps. */
