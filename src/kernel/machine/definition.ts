@@ -24,12 +24,9 @@ export type Synchronous<Value> =
  * The client checks a call's input before sending it, and every node checks it again. So the schema is part of the
  * machine: if an upgrade of the library changes which input is accepted, raise the machine's version.
  *
- * An asynchronous check or transform makes the call reject with `InvalidInput`, even if the input is valid. These
- * asynchronous forms go unnoticed, and let invalid input pass:
- *
- * - in arktype, an asynchronous `narrow`, or an asynchronous morph that is nested;
- * - in valibot, an asynchronous `v.rawCheck` or `v.rawTransform`;
- * - in valibot's `v.forward`, a function that returns a promise without being declared `async`.
+ * An asynchronous check or transform makes the call reject with `InvalidInput`, even if the input is valid. The
+ * exception is valibot's `v.rawCheck`, which hides its function's promise: an issue that the function adds after an
+ * `await` is lost, and invalid input passes.
  */
 export interface Schema<Input = unknown, Parsed = Input> {
   /** The interface that these libraries share. */

@@ -32,7 +32,7 @@ interface StandardResult {
   readonly issues?: readonly { readonly message: string; readonly path?: readonly unknown[] }[];
 }
 
-const ASYNCHRONOUS: InputIssue = {
+export const ASYNCHRONOUS: InputIssue = {
   path: "",
   type: "async",
   text:
@@ -99,14 +99,6 @@ export function parseNewInput(schema: Schema, input: unknown): ParsedInput {
   return isValibot(schema) && reachesPromise(schema, input)
     ? { issue: ASYNCHRONOUS }
     : parseInFull(schema, input, messageOf);
-}
-
-/** The issue if the schema turns out to be asynchronous for this input. Never throws. */
-export function asynchronousIssue(schema: Schema, input: unknown): InputIssue | undefined {
-  if (isValibot(schema)) return reachesPromise(schema, input) ? ASYNCHRONOUS : undefined;
-  // If the schema throws, execution throws the same error, and reports it.
-  const parsed = unlessThrown(() => parseStandard(schema, input));
-  return parsed !== undefined && "issue" in parsed && parsed.issue === ASYNCHRONOUS ? ASYNCHRONOUS : undefined;
 }
 
 /** The full error message. It contains the library's own text, so it must not enter a replicated reply. */

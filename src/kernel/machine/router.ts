@@ -8,9 +8,10 @@ import type { Applied, EntryContext, MachineVersion, Notice, Tick } from "../pro
 import { type Feature, featureLevel, hasFeature, versionOf } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
 import { accessOf, type CallKind } from "./access.ts";
+import { asynchronousIssue } from "./asynchronous-input.ts";
 import type { AnyMachine } from "./definition.ts";
 import { type HandlerRules, rulesAt } from "./handler-rules.ts";
-import { asynchronousIssue, issueText } from "./input.ts";
+import { issueText } from "./input.ts";
 import type { Executor, QueryRequest } from "./interceptor.ts";
 import type { Carrier, Participant } from "./participants.ts";
 import type { MachineHooks, Parts } from "./parts.ts";

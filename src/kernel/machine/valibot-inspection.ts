@@ -3,7 +3,8 @@
  * has to be found from outside.
  * @module
  */
-import { type GenericSchema, pipe, safeParse } from "valibot";
+import { fallback, type GenericSchema, pipe, safeParse } from "valibot";
+import { unlessThrown } from "../util/unless-thrown.ts";
 import { isThenable } from "./thenable.ts";
 
 type Part = Readonly<Record<string, unknown>>;
@@ -17,7 +18,9 @@ const CALLBACKS: ReadonlyMap<unknown, string> = new Map([
   ...["check", "check_items", "every_item", "some_item", "partial_check", "guard"].map(
     (type) => [type, "requirement"] as const,
   ),
-  ...["transform", "map_items", "filter_items", "find_item"].map((type) => [type, "operation"] as const),
+  ...["transform", "map_items", "filter_items", "find_item", "reduce_items", "sort_items"].map(
+    (type) => [type, "operation"] as const,
+  ),
   ["custom", "check"],
   ["lazy", "getter"],
 ]);
@@ -100,20 +103,46 @@ function probeOf(part: unknown): unknown {
   if (!isObject(part)) return part;
   if (!probes.has(part)) {
     probes.set(part, part);
-    const isSuspect = ({ type, async }: Part): boolean => async === true || CALLBACKS.has(type);
-    if (hasPart(part, synchronous, isSuspect)) probes.set(part, newProbe(part));
+    const isSuspect = ({ type, async }: Part): boolean =>
+      async === true || CALLBACKS.has(type) || type === "raw_transform";
+    if (hasPart(part, synchronous, isSuspect)) probes.set(part, withFallback(part, newProbe(part)));
   }
   return probes.get(part);
+}
+
+/** A probe must go on where the real parse does. A pipe also has the `fallback` of its first part, but ignores it. */
+function withFallback(part: Part, probe: unknown): unknown {
+  const own = part["fallback"];
+  const isOwn = "fallback" in part && !(Array.isArray(part["pipe"]) && part["pipe"][0].fallback === own);
+  return isOwn ? (fallback as Callback)(probe, own) : probe;
+}
+
+/**
+ * `forward`, `message`, `config`, `cache` and `fallback` copy a part, and give it a `~run` that is a closure over the
+ * original. The `~run` from the part's own factory reads `this`. The factories need no other arguments than these.
+ */
+function unwrappedRun(part: Part): unknown {
+  const made = unlessThrown(() => (part["reference"] as Callback)(part["wrapped"] ?? part["options"] ?? part["paths"]));
+  const run = isObject(made) ? made["~run"] : undefined;
+  return run === undefined || String(run) === String(part["~run"]) ? part["~run"] : run;
 }
 
 function newProbe(part: Part): unknown {
   if (Array.isArray(part)) return part.map(probeOf);
   const field = CALLBACKS.get(part["type"]) ?? "";
   const callback = part[field];
-  // The `~run` of a pipe, like that of `forward`, is a closure over the original parts.
+  // The `~run` of a pipe is a closure over the original parts.
   if (part["async"] !== true && Array.isArray(part["pipe"])) return (pipe as Callback)(...part["pipe"].map(probeOf));
   if (part["async"] === true || isAsyncFunction(callback)) return { ...part, "~run": notePromise };
-  const copy: Record<string, unknown> = { ...part };
+  if (part["type"] === "raw_transform") {
+    const run = (...given: unknown[]): unknown => {
+      const dataset = (part["~run"] as Callback)(...given) as Part;
+      if (isThenable(dataset["value"])) sawPromise = true;
+      return dataset;
+    };
+    return { ...part, "~run": run };
+  }
+  const copy: Record<string, unknown> = { ...part, "~run": unwrappedRun(part) };
   for (const key of STRUCTURE) if (key in part) copy[key] = probeOf(part[key]);
   const { entries } = part;
   if (isObject(entries))

@@ -74,12 +74,26 @@ test("clients get their types from zod and arktype", async () => {
 const never = (async () => false) as never;
 const promising = (() => Promise.resolve(false)) as never;
 const pair = v.object({ a: v.string() });
+const isEmpty = (text: string) => text === "";
+const unchecked = v.pipe(v.string(), v.check(promising));
+const refusing = v.pipe(v.string(), v.check(isEmpty));
 
 for (const [what, schema, input] of [
   ["an async check", v.pipe(v.string(), v.check(never)), "x"],
   ["a check that returns a promise", v.pipe(v.string(), v.check(promising)), "x"],
   ["a nested check", v.object({ a: v.array(v.optional(v.pipe(v.string(), v.check(promising)))) }), { a: ["x"] }],
   ["a forwarded check", v.pipe(pair, v.forward(v.check<{ a: string }>(never), ["a"])), { a: "x" }],
+  ["a forwarded promise", v.pipe(pair, v.forward(v.check<{ a: string }>(promising), ["a"])), { a: "x" }],
+  ["a forwarded partial check", v.pipe(pair, v.forward(v.partialCheck([["a"]], promising), ["a"])), { a: "x" }],
+  ["a raw transform", v.pipe(v.string(), v.rawTransform(never), v.transform(String)), "x"],
+  ["a reduction", v.pipe(v.array(v.string()), v.reduceItems(never, "")), ["x"]],
+  ["a comparison", v.pipe(v.array(v.string()), v.sortItems(never)), ["x", "y"]],
+  ["a check under a message", v.message(v.object({ a: unchecked }), "no"), { a: "x" }],
+  ["a check under a config", v.config(v.optional(v.union([v.number(), unchecked])), {}), "x"],
+  ["a check under a cache", v.cache(v.array(unchecked)), ["x"]],
+  ["a check under a fallback", v.fallback(v.custom(promising), "y"), "x"],
+  ["a check after a fallback", v.tuple([v.fallback(refusing, "y"), unchecked]), ["x", "x"]],
+  ["a check after a piped fallback", v.union([v.pipe(v.fallback(v.string(), ""), v.check(isEmpty)), unchecked]), "x"],
   ["a custom schema", v.union([v.number(), v.custom(promising)]), "x"],
   ["a transform", v.pipe(v.string(), v.transform(promising)), "x"],
   ["a lazy async schema", v.lazy(() => v.pipeAsync(v.string(), v.checkAsync(never)) as never), "x"],
@@ -93,6 +107,55 @@ for (const [what, schema, input] of [
     assert.match((host.ask(input) as { text: string }).text, /must be synchronous/);
   });
 }
+
+for (const [what, schema, input] of [
+  ["an async narrow of arktype", type("string").narrow(never), "x"],
+  ["a nested narrow that returns a promise", type({ a: type("string").narrow(promising).array() }), { a: ["x"] }],
+  ["a narrow after a morph", type("string.numeric.parse").narrow(never), "1"],
+  ["a filter before a morph", type("string.numeric.parse").filter(never), "1"],
+  ["a nested morph of arktype", type({ a: type("string").pipe(promising as () => unknown) }), { a: "x" }],
+  ["a nested overwrite of zod", z.map(z.string(), z.string().overwrite(never)), new Map([["a", "x"]])],
+] as const) {
+  test(`${what} is refused before the log and in a query, and replays as it was answered`, () => {
+    const host = hostOf(schema);
+    assert.match(host.refusal(input) ?? "", /^input of m\.put: .*must be synchronous/);
+    assert.match((host.ask(input) as { text: string }).text ?? "", /must be synchronous/);
+    assert.is.not((host.execute(input) as { code?: string }).code, "InvalidInput");
+  });
+}
+
+test("synchronous forms of the same schemas accept and refuse as their libraries do", () => {
+  const isShort = (text: string) => text.length < 3;
+  const short = v.pipe(v.string(), v.check(isShort));
+  const cyclic = (a: string) => {
+    const node = { a, bytes: new Uint8Array(1), next: {} };
+    return Object.assign(node, { next: node });
+  };
+  const schemas: Schema[] = [
+    v.pipe(
+      pair,
+      v.forward(
+        v.partialCheck([["a"]], ({ a }) => isShort(a)),
+        ["a"],
+      ),
+    ),
+    v.pipe(
+      pair,
+      v.rawTransform(({ dataset, addIssue }) => isShort(dataset.value.a) || addIssue()),
+    ),
+    v.message(v.cache(v.object({ a: short, b: v.fallback(short, "") })), "no"),
+    type({ a: type("string").narrow(isShort), "b?": type("string").narrow(never) }),
+    type({ a: type("string.trim").narrow(isShort), "next?": "this" }),
+    z.object({ a: z.string().refine(isShort).transform(cyclic) }),
+  ];
+  for (const [at, schema] of schemas.entries()) {
+    const host = hostOf(schema);
+    host.check({ a: "x" });
+    assert.equal([host.refusal({ a: "x" }), host.refusal({ a: "long" })], [undefined, undefined], `schema ${at}`);
+    assert.is.not((host.ask({ a: "x" }) as { code?: string }).code, "InvalidInput", `schema ${at}`);
+    assert.is((host.ask({ a: "long" }) as { code?: string }).code, "InvalidInput", `schema ${at}`);
+  }
+});
 
 test("the primary refuses it from a client that does not check, and the session goes on", async () => {
   const listOf = (schema: Schema<string | number>) =>

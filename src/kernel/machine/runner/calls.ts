@@ -11,9 +11,10 @@ import type { SessionId } from "../../protocol/session.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
 import { MAX_KEPT_HOLES } from "../../util/holes.ts";
 import { queryContext } from "../access.ts";
+import { parseOnNode } from "../asynchronous-input.ts";
 import { exceptionOf } from "../exception.ts";
 import type { HandlerRun } from "../handler-run.ts";
-import { issueText, parseInput, parseNewInput, replicatedIssueText } from "../input.ts";
+import { issueText, parseInput, replicatedIssueText } from "../input.ts";
 import type { QueryRequest } from "../interceptor.ts";
 import type { Participant } from "../participants.ts";
 import type { Handler, Parts } from "../parts.ts";
@@ -140,7 +141,7 @@ export class Calls {
     try {
       const isLogged = context !== undefined;
       if (context?.replyCheck !== undefined && run?.isAtomic === false) return context.replyCheck.cannotUndo;
-      const parsed = isLogged ? parseInput(call.schema, input) : parseNewInput(call.schema, input);
+      const parsed = isLogged ? parseInput(call.schema, input) : parseOnNode(call.schema, input);
       if ("issue" in parsed) {
         const what = `${machine.name}.${name}`;
         const text = isLogged ? replicatedIssueText(what, call.schema, parsed.issue) : issueText(what, parsed.issue);
