@@ -14,6 +14,8 @@ export interface HandlerRules extends Keeping {
   readonly reachesLibraries: boolean;
   /** A failed command leaves a state unchanged that has its own `snapshot` and consists of `VersionedMap`s. */
   readonly undoesMaps: boolean;
+  /** Such a state may also have fields that hold a number, a string, a boolean or a bigint. */
+  readonly undoesScalars: boolean;
 }
 
 const BY_LEVEL: HandlerRules[] = [];
@@ -27,6 +29,7 @@ export function rulesAt(level: number): HandlerRules {
     watchesEveryRow: level >= FEATURE_LEVELS.rowTraps,
     reachesLibraries: level >= FEATURE_LEVELS.keptGlobals,
     undoesMaps: level >= FEATURE_LEVELS.undoOfMaps,
+    undoesScalars: level >= FEATURE_LEVELS.undoOfScalars,
   });
 }
 

@@ -44,7 +44,7 @@ export class HandlerRun {
     if (state instanceof TableState) this.#tables = state;
     else if (state instanceof PlainState) this.#transaction = new Transaction(state);
     else if (rules.undoesMaps && snapshot !== undefined && state !== undefined)
-      this.#maps = MapTransaction.begin(state);
+      this.#maps = MapTransaction.begin(state, rules.undoesScalars);
     this.state = this.#tables?.view() ?? this.#transaction?.state ?? state ?? {};
     const mayHaveTables = state === undefined || this.#tables !== undefined;
     // A state with its own `snapshot` is not copied, so it would keep the traps of rows that `migrate` moves into it.

@@ -1,5 +1,5 @@
 /**
- * Undoes a failed step of a machine that has its own `snapshot`, if its state consists of `VersionedMap`s.
+ * Undoes a failed step of a machine that has its own `snapshot`, if its state consists of `VersionedMap`s and scalars.
  * @module
  */
 import { isBareMap, Recording } from "../util/versioned-map.ts";
@@ -17,11 +17,11 @@ export class MapTransaction {
    * `undefined` if any part of the state is something else, because undoing the rest would leave a state that the
    * handler never made.
    */
-  static begin(state: object): MapTransaction | undefined {
+  static begin(state: object, undoesScalars: boolean): MapTransaction | undefined {
     if (isBareMap(state)) return new MapTransaction(state, [], [state]);
     if (kindOf(state) !== "Object") return undefined;
     const fields = fieldsOf(state);
-    const maps: unknown[] = fields.map(([, { value }]) => value);
+    const maps: unknown[] = fields.map(([, { value }]) => value).filter((value) => !(undoesScalars && isScalar(value)));
     return maps.length > 0 && maps.every(isBareMap) ? new MapTransaction(state, fields, maps) : undefined;
   }
 
@@ -40,7 +40,8 @@ export class MapTransaction {
     if (this.#recording === undefined) return;
     this.#finish("undo");
     const now = fieldsOf(this.#state);
-    const isSame = ([key, { value }]: Field, at: number): boolean => key === now[at]![0] && value === now[at]![1].value;
+    const isSame = ([key, { value }]: Field, at: number): boolean =>
+      key === now[at]![0] && Object.is(value, now[at]![1].value);
     if (now.length === this.#fields.length && this.#fields.every(isSame)) return;
     for (const [key] of now) Reflect.deleteProperty(this.#state, key);
     for (const [key, field] of this.#fields) Reflect.defineProperty(this.#state, key, field);
@@ -50,6 +51,12 @@ export class MapTransaction {
     this.#recording?.end(outcome);
     this.#recording = undefined;
   }
+}
+
+/** Not `null` or `undefined`: such a field may be a cache, which holds an object on some replicas only. */
+function isScalar(value: unknown): boolean {
+  const type = typeof value;
+  return type === "number" || type === "string" || type === "boolean" || type === "bigint";
 }
 
 function fieldsOf(state: object): Field[] {

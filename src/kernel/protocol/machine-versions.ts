@@ -46,6 +46,7 @@ export const FEATURE_LEVELS = {
   subjects: 8,
   keptHoles: 8,
   deadlines: 8,
+  undoOfScalars: 8,
 } as const;
 
 export type Feature = keyof typeof FEATURE_LEVELS;

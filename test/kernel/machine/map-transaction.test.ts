@@ -118,13 +118,36 @@ test("fields that a refused command adds or deletes are put back in order", () =
   assert.equal(Object.keys(state), ["a", "b"]);
 });
 
+test("numbers, strings and the like beside the maps are kept at level 7, and undone from level 8", () => {
+  const scalars = { total: 0, last: "", isOpen: true, serial: 0n };
+  const changed = { total: 70, last: "ada", isOpen: false, serial: 1n };
+  for (const level of [7, 8])
+    for (const way of ["command", "tick", "sessionEnded"]) {
+      const state = { cents: new VersionedMap(), ...scalars };
+      const { host, run } = bank(state, level);
+      const pay = (given, ctx) => {
+        Object.assign(given, changed).cents.set("ada", 70);
+        ctx.notify(SESSION, "paid");
+      };
+      const seen = () => [state.cents.size, host.notices.length, { ...state, cents: 0 }];
+      run((given, ctx) => [pay(given, ctx), refuse()], way);
+      const kept = [1, 1, { cents: 0, ...changed }];
+      assert.equal(seen(), level === 7 ? kept : [0, 0, { cents: 0, ...scalars }], `${way} at level ${level}`);
+      if (level === 7) continue;
+      run(pay);
+      assert.equal(seen(), kept);
+    }
+});
+
 test("a state with any other part is not undone in part", () => {
   class Counted extends VersionedMap {}
   class Bank {
     cents = new VersionedMap();
   }
   const states = [
-    { cents: new VersionedMap(), total: 0 },
+    { cents: new VersionedMap(), totals: [0] },
+    { cents: new VersionedMap(), cache: undefined },
+    { cents: new VersionedMap(), cache: null },
     { cents: new Counted() },
     { cents: Object.assign(new VersionedMap(), { total: 0 }) },
     new Bank(),
