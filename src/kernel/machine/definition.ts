@@ -338,8 +338,8 @@ export interface MachineParts<State, Notice, Previous> {
    * index is kept if its function is the very same as in `previous`.
    *
    * Without a new version, the node refuses to start if an index of its snapshot is removed, or is edited in a way that
-   * affects a row of the snapshot. After a crash, the log's later commands are replayed with the edited function. As
-   * with an edited handler, that can change what they wrote.
+   * affects a stored row. The check can miss an edit that affects only the last commands before a power loss, or before
+   * all nodes of a cluster crashed. Those commands are then replayed with the edited function, and may write other rows.
    *
    * To change an index, write a new function and leave the old one as it is. If a new function throws for a row, or the
    * new indexes exceed the quota, the old version keeps running and `status` says why. Fix the cause, and restart the

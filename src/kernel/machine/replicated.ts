@@ -127,8 +127,8 @@ export class Combination implements ReplicatedMachine {
     return runner?.parts.historyOf?.(runner.state);
   }
 
-  tableDigests(): TableDigests {
-    return this.#router.running.flatMap(({ name, state }) => (state instanceof TableState ? state.digests(name) : []));
+  tableDigests(withTexts: boolean = false): TableDigests {
+    return this.#router.running.flatMap(({ name, state }) => (state instanceof TableState ? state.digests(name, withTexts) : []));
   }
 
   stateDigest(): number | undefined {

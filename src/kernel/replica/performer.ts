@@ -5,6 +5,7 @@
 import type { Environment } from "../protocol/environment.ts";
 import type { NodeStorage } from "../protocol/rows.ts";
 import type { Effect, StateWork } from "../rsm/events.ts";
+import { AnswerGate } from "./answer-gate.ts";
 import type { ReplicaEvent } from "./contract.ts";
 import type { Clients } from "./net/clients.ts";
 import type { Mesh } from "./net/mesh.ts";
@@ -36,6 +37,7 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
   const warn = (text: string): void => emit({ event: "warning", text });
   const resultRecorded = warnsOnce("running hash", warn);
   const rowsRecorded = warnsOnce("digests of the tables", warn);
+  const gate = new AnswerGate();
   return (effect, steppedAt) => {
     switch (effect.type) {
       case "write":
@@ -47,15 +49,18 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
       }
       case "answer": {
         const sink = clients.sinkTo(effect.client);
-        if (sink !== undefined) durability.send(sink, effect.message, effect.after);
-        return;
+        if (sink === undefined) return;
+        // A node whose disk hangs must still give its status.
+        if (gate.isOpen || effect.message.type === "status") return durability.send(sink, effect.message, effect.after);
+        return gate.hold(() => durability.send(sink, effect.message, effect.after));
       }
       case "announce":
-        return durability.send(clients.everyone, effect.clusterInfo, effect.after);
+        return gate.hold(() => durability.send(clients.everyone, effect.clusterInfo, effect.after));
       case "recordResult":
         return storage.recordResult?.(effect.record, effect.sync, resultRecorded);
       case "recordRows":
-        return storage.recordRows?.(effect.record, effect.sync, rowsRecorded);
+        if (storage.recordRows === undefined) return;
+        return storage.recordRows(effect.record, effect.sync, gate.until(effect.holdsAnswers === true, rowsRecorded));
       case "reportRows":
         return reportRows(storage, effect.tables, (text) => {
           warn(text);
@@ -92,6 +97,7 @@ export function performWith(options: PerformerOptions): (effect: Effect, stepped
       case "stopped":
         // The last step may have compacted the log, which frees the disk only once it is written.
         durability.flush();
+        gate.open();
         return end(effect);
     }
   };

@@ -507,6 +507,7 @@ export class Core {
     const awaitsSnapshot = this.#receiver.isReplacingLog && !this.#node.readiness.withholdsVersions;
     const mustWait = role.kind === "primary" ? role.leadership.isAnnouncing : awaitsSnapshot;
     if (!mustWait) this.#node.applier.execute(mayRunSlice, this.#onApplied);
+    this.#node.rows.afterExecution(now);
     if (role.kind !== "idle") role.afterExecution(now, mayRunSlice);
   }
 

@@ -102,7 +102,8 @@ export type Effect =
   | { readonly type: "announce"; readonly clusterInfo: ClusterInfo; readonly after: number }
   /** Give this to the storage's `recordResult`. Nothing waits for it. */
   | { readonly type: "recordResult"; readonly record: RecordedResult; readonly sync: boolean }
-  | { readonly type: "recordRows"; readonly record: RecordedRows; readonly sync: boolean }
+  /** With `holdsAnswers`, later answers wait until the record is written. */
+  | { readonly type: "recordRows"; readonly record: RecordedRows; readonly sync: boolean; readonly holdsAnswers?: true }
   /** The replay wrote other rows to these tables than the first run. Keep a copy of the data, and warn. */
   | { readonly type: "reportRows"; readonly tables: readonly string[] }
   /** What the storage retains from before the newest snapshot is mostly deleted data. */

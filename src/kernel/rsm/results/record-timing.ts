@@ -15,9 +15,14 @@ export class RecordTiming {
   writtenAt: number = Number.NEGATIVE_INFINITY;
   #syncedAt = Number.NEGATIVE_INFINITY;
 
-  due({ options, log, config }: Dependencies, seqno: number, isNew: boolean, now: number, isStopping: boolean): Action {
-    // The next start takes the log as committed through this entry, so the entry and the view must be on disk.
-    if (seqno > Math.min(log.commit, log.durability.seqno) || log.durability.write < config.viewWrite) return "wait";
+  /** The next start takes the log as committed through this entry, so the entry and the view must be on disk. */
+  mayRecord({ log, config }: Dependencies, seqno: number): boolean {
+    return seqno <= Math.min(log.commit, log.durability.seqno) && log.durability.write >= config.viewWrite;
+  }
+
+  due(node: Dependencies, seqno: number, isNew: boolean, now: number, isStopping: boolean): Action {
+    if (!this.mayRecord(node, seqno)) return "wait";
+    const { options } = node;
     const maySync = isStopping || now - this.#syncedAt >= SYNC_HEARTBEAT_PERIODS * options.heartbeatMs;
     if (maySync && (isNew || this.#syncedAt < this.writtenAt)) return "sync";
     return isNew && now - this.writtenAt >= options.heartbeatMs ? "write" : "wait";

@@ -24,11 +24,18 @@ type Phase =
   | { readonly kind: "diverged"; readonly tables: readonly string[] }
   | { readonly kind: "copying" | "recording" };
 
+/** Follows an index's name in the record, for the digest of its function's text. */
+const TEXT = "()";
+
 export class RowCheck {
   readonly #node: Dependencies;
   readonly #timing = new RecordTiming();
   #phase: Phase = { kind: "recording" };
   #writtenSeqno = 0;
+  #written: TableDigests = [];
+  #examinedSeqno = 0;
+  /** An index whose function has another text than in the last run. That alone means nothing, as a bundler does it. */
+  #reworded: string | undefined;
   #hasReported = false;
 
   /** A record of other data, or one that the snapshot covers, is ignored. */
@@ -49,17 +56,13 @@ export class RowCheck {
   /** The next entry was executed. @throws {ViewstampError} `MachineFailed` if the replay shows an edited index */
   executed(): void {
     const { state, results, output } = this.#node;
-    if (this.#phase.kind === "replaying" && state.appliedSeqno === this.#phase.recorded.at.seqno) {
-      const digests = state.machine.tableDigests();
-      const own = new Map(digests.map(([name, digest]) => [name, digest]));
-      const changed = this.#phase.recorded.digests.filter(([name, digest]) => digest !== (own.get(name) ?? 0));
-      const tables = changed.map(([name]) => name);
-      refuseEditedIndex(digests, tables);
-      this.#phase = tables.length === 0 ? { kind: "recording" } : { kind: "diverged", tables };
-    }
+    if (this.#phase.kind === "replaying" && state.appliedSeqno === this.#phase.recorded.at.seqno)
+      this.#phase = this.#compare(this.#phase.recorded);
     if (this.#phase.kind === "recording" && results.hasRewritten && !this.#hasReported)
       this.#phase = { kind: "diverged", tables: [] };
     if (this.#phase.kind !== "diverged" || !results.isTrusted) return;
+    if (this.#reworded !== undefined)
+      throw editedIndex(this.#reworded, "its text has changed, and the replay of the log wrote other data");
     output.push({ type: "reportRows", tables: this.#phase.tables });
     this.#phase = { kind: "copying" };
   }
@@ -70,29 +73,69 @@ export class RowCheck {
     this.#phase = { kind: "recording" };
   }
 
+  /**
+   * Records changed tables before any client learns of the change, if one of them has an index. A killed node could
+   * otherwise replay answered commands with an edited function, and have nothing to compare.
+   */
+  afterExecution(now: number): void {
+    const { state, options, output } = this.#node;
+    if (state.appliedSeqno === this.#examinedSeqno || state.machine.indexedVersions.length === 0) return;
+    if (options.guardsEdits !== true || !this.maySave || !this.#timing.mayRecord(this.#node, state.appliedSeqno))
+      return;
+    this.#examinedSeqno = state.appliedSeqno;
+    const digests = state.machine.tableDigests(true);
+    const written = this.#written;
+    const isSame = digests.length === written.length && digests.every(([, digest], at) => digest === written[at]![1]);
+    if (isSame || digests.every(([, , table]) => table === undefined)) return;
+    output.pushFirst({ type: "recordRows", record: this.#record(digests), sync: false, holdsAnswers: true });
+    this.#timing.done("write", now);
+  }
+
   tick(now: number, isStopping: boolean): void {
-    const { state, options, config, output } = this.#node;
+    const { state, options, output } = this.#node;
     if (options.guardsEdits !== true || !this.maySave) return;
-    const { applied } = state;
-    const action = this.#timing.due(this.#node, applied.seqno, applied.seqno > this.#writtenSeqno, now, isStopping);
+    const { seqno } = state.applied;
+    const action = this.#timing.due(this.#node, seqno, seqno > this.#writtenSeqno, now, isStopping);
     if (action === "wait") return;
-    const digests = state.machine.tableDigests().map(([name, digest]) => [name, digest] as const);
+    const digests = state.machine.tableDigests(true);
     if (digests.length === 0) return;
-    const record = { at: applied, incarnation: config.self.incarnation, digests };
-    output.push({ type: "recordRows", record, sync: action === "sync" });
-    this.#writtenSeqno = applied.seqno;
+    output.push({ type: "recordRows", record: this.#record(digests), sync: action === "sync" });
     this.#timing.done(action, now);
+  }
+
+  #record(own: TableDigests): RecordedRows {
+    const { state, config } = this.#node;
+    this.#writtenSeqno = state.appliedSeqno;
+    this.#written = own;
+    const digests: [string, number][] = [];
+    for (const [name, digest, , text] of own) {
+      digests.push([name, digest]);
+      if (text !== undefined) digests.push([name + TEXT, text]);
+    }
+    return { at: state.applied, incarnation: config.self.incarnation, digests };
+  }
+
+  /** @throws {ViewstampError} `MachineFailed` if an index differs although its table does not */
+  #compare({ digests }: RecordedRows): Phase {
+    const own = this.#node.state.machine.tableDigests(true);
+    const recorded = new Map(digests.map(([name, digest]) => [name, digest]));
+    const replayed = new Map(own.map(([name, digest]) => [name, digest]));
+    const tables = [...recorded.keys()].filter(
+      (name) => !name.endsWith(TEXT) && recorded.get(name) !== (replayed.get(name) ?? 0),
+    );
+    // Only another function gives other entries for the same rows. If the rows differ too, a handler may be the cause.
+    const edited = own.find(
+      ([name, , table]) => table !== undefined && tables.includes(name) && !tables.includes(table),
+    );
+    if (edited !== undefined) throw editedIndex(edited[0], "the replay of the log gave other parts for the same rows");
+    this.#reworded = own.find(([name, , , text]) => (recorded.get(name + TEXT) ?? text) !== text)?.[0];
+    return tables.length === 0 ? { kind: "recording" } : { kind: "diverged", tables };
   }
 }
 
-/** Only another function gives other entries for the same rows. If the rows differ too, a handler may be the cause. */
-function refuseEditedIndex(own: TableDigests, changed: readonly string[]): void {
-  const edited = own.find(
-    ([name, , table]) => table !== undefined && changed.includes(name) && !changed.includes(table),
-  );
-  if (edited === undefined) return;
-  throw new ViewstampError(
+function editedIndex(name: string, evidence: string): ViewstampError {
+  return new ViewstampError(
     "MachineFailed",
-    `the index "${edited[0]}" was stored by another function (the replay of the log gave other parts for the same rows). No data was changed. Give the machine its old function back. To change an index, raise the version: declare the new function only in the new version`,
+    `the index "${name}" was stored by another function (${evidence}). No data was changed. Give the machine its old function back. To change an index, raise the version: declare the new function only in the new version`,
   );
 }

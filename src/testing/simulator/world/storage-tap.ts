@@ -29,7 +29,7 @@ export function observed(storage: NodeStorage, oracle: Oracle, id: NodeId, proc:
       });
     },
     recordResult: (record, sync, done) => storage.recordResult?.(record, sync, done),
-    recordRows: (record, sync, done) => storage.recordRows?.(record, sync, done),
+    ...(storage.recordRows && { recordRows: storage.recordRows.bind(storage) }),
     keepHistory: (at, history) => storage.keepHistory?.(at, history),
     writeSnapshot: (at) => observedWriter(storage.writeSnapshot(at), at, oracle, id, proc),
     readSnapshotChunk: (at, index, done) => storage.readSnapshotChunk(at, index, done),

@@ -1,0 +1,67 @@
+// A node is killed as soon as it has answered, and starts again with an index's function edited in place.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, defineMachine, query, Table } from "../../../mod.ts";
+import { unlessThrown } from "../../../src/kernel/util/unless-thrown.ts";
+import { cleanUp } from "../../cli/support.ts";
+import { filesIn, unpack } from "../../compat/archive.ts";
+import { PATIENT_NODE } from "../../harness/patient.ts";
+import { rejection } from "../../harness/rejection.ts";
+import { closeAll, newDirectory, opened } from "./support.ts";
+
+const shopOf = (byCents) =>
+  defineMachine({
+    name: "shop",
+    version: 1,
+    init: () => ({ lots: new Table() }),
+    indexes: { lots: { byCents } },
+    commands: {
+      add: command(v.array(v.number()), ({ lots }, prices) => {
+        for (const cents of prices) lots.set(cents, { cents });
+      }),
+      sellFirst: command(v.undefined(), ({ lots }) => {
+        const [[key]] = lots.by(byCents);
+        lots.delete(key);
+      }),
+    },
+    queries: { left: query(v.undefined(), ({ lots }) => [...lots.keys()]) },
+  });
+
+const cheapest = (lot) => [lot.cents];
+const dearest = (lot) => [-lot.cents];
+const shop = (data, index) => opened({ data, machines: [shopOf(index)], ...PATIENT_NODE });
+
+/** The directory as a kill would leave it at the moment of the last reply. */
+async function killedAfter(use) {
+  const [data, copy] = [newDirectory(), newDirectory()];
+  const app = await shop(data, cheapest);
+  await use(app.machines.shop);
+  // The thread pool may finish one rename during the first reading.
+  unpack(unlessThrown(() => filesIn(data)) ?? filesIn(data), copy);
+  await app.close();
+  return copy;
+}
+
+const sellsOne = (calls) => Promise.all([calls.add([1, 2, 3]), calls.sellFirst()]);
+
+test.after.each(closeAll);
+test.after(cleanUp);
+
+for (const [what, use, left] of [
+  ["only fill the index", (calls) => calls.add([1, 2, 3]), [1, 2, 3]],
+  ["choose a row by the index", sellsOne, [2, 3]],
+])
+  test(`the start is refused if the last commands ${what}, and the old code finds its data`, async () => {
+    const data = await killedAfter(use);
+    const { message } = await rejection(shop(data, dearest), "MachineFailed");
+    assert.match(message, /^the index "(shop.)?lots.byCents" .*was stored by another function/);
+    assert.equal(await (await shop(data, cheapest)).machines.shop.left(), left);
+  });
+
+test("a function with another text and the same parts is accepted", async () => {
+  const app = await shop(await killedAfter(sellsOne), ({ cents }) => [cents]);
+  assert.equal(await app.machines.shop.left(), [2, 3]);
+});
+
+test.run();
