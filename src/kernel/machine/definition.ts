@@ -426,8 +426,8 @@ export interface MachineParts<State, Notice, Previous> {
    * to 50 ms per MB of small values, and twice as long to restore. It suits states up to about 1 MB.
    *
    * The state of a machine with this function may hold anything. A failed command is undone only if the state is a
-   * `VersionedMap`, or a plain object whose fields all are. In any other state, a command must finish its checks before
-   * it changes anything, and a query must change nothing.
+   * `VersionedMap`, or a plain object of such maps, beside which it may have numbers, strings, booleans and bigints. In
+   * any other state, a command must finish its checks before it changes anything, and a query must change nothing.
    *
    * If this function throws or yields a value that cannot be encoded, the replicas keep running and their logs keep
    * growing. `status` reports that.
