@@ -128,7 +128,9 @@ export class Combination implements ReplicatedMachine {
   }
 
   tableDigests(withTexts: boolean = false): TableDigests {
-    return this.#router.running.flatMap(({ name, state }) => (state instanceof TableState ? state.digests(name, withTexts) : []));
+    return this.#router.running.flatMap(({ name, state }) =>
+      state instanceof TableState ? state.digests(name, withTexts) : [],
+    );
   }
 
   stateDigest(): number | undefined {
