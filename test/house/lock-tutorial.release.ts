@@ -3,6 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { copyLockServer } from "../examples/lock-server.ts";
+import { PATIENT_NODE } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
 import { Project } from "../package/project.ts";
 import { readFile } from "./source.ts";
@@ -15,6 +16,9 @@ test("the lock and its queue survive the primary, as the tutorial shows", async 
   project.installPackage();
   using example = await copyLockServer(project, "node");
   const { start, cli, untilPrinted, printed, address } = example;
+  // The page names each view, so a pause must not cause one. The killed node's port refuses connections at once.
+  const server = readFile("examples/lock-server/server.mjs");
+  example.write("server.mjs", server.replace("startReplica({", `$& ...${JSON.stringify(PATIENT_NODE)},`));
 
   /** Waits for the page's next block of output, and returns all that was printed since the last one. */
   async function nextBlock(): Promise<string> {
