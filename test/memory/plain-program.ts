@@ -6,6 +6,7 @@
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../mod.ts";
+import { MAX_KEPT_HOLES } from "../../src/kernel/util/holes.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 import { childrenOf, isObject, operate } from "../kernel/machine/generated-handlers.ts";
 import { drain, hostAt } from "../kernel/machine/support.ts";
@@ -68,6 +69,9 @@ const KINDS = {
   ...Object.fromEntries(Object.keys(CONTAINERS).map((name) => [`${name} of numbers`, [name, (id) => id, negated]])),
 };
 
+/** The largest gap that a command may store. Allocating it would take the whole quota for one entry. */
+const FARTHEST = MAX_KEPT_HOLES;
+
 /**
  * Before feature level 8, the gaps would be filled. `migrate` gets real arrays, on which the engine takes time or memory
  * for a far gap, so it has a change of its own.
@@ -76,11 +80,11 @@ const KINDS_WITH_GAPS = {
   "near gaps": ["array", (id) => Object.assign([], { [id % 20]: 1 }), inPlace((list) => (list[20] = 1))],
   "far gaps": [
     "array",
-    (id) => Object.assign([], { [[1000, 4000, 3e7][id % 3]]: 1 }),
+    (id) => Object.assign([], { [[1000, 4000, FARTHEST][id % 3]]: 1 }),
     inPlace((list) => list.shift()),
     append,
   ],
-  "far ends": ["array", () => [1], inPlace((list) => (list.length = 3e7)), append],
+  "far ends": ["array", () => [1], inPlace((list) => (list.length = FARTHEST)), append],
 };
 
 const [quotaBytes, level] = process.argv.slice(2, 4).map(Number);
