@@ -1,4 +1,5 @@
 // The checks that are not suites: types, the linter and the packed package.
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { readJson } from "../../scripts/entries.mjs";
 import { getRuntime, type Runtime, root, thisRuntime } from "../runtimes.ts";
@@ -16,7 +17,12 @@ export function sourceChecks(level: Level): Job[] {
   if (level === "short") return [tsc];
   const lint = check("lint: biome", tool("@biomejs/biome/bin/biome", "check", "--error-on-warnings"));
   if (!isThorough(level)) return [tsc, lint];
-  return [tsc, lint, check("types: deno check", deno("check", "mod.ts", "src", "transports", "examples"))];
+  // An example with a tsconfig.json needs other options than the library, and its own suite checks it with those.
+  const examples = readdirSync(join(root, "examples"), { withFileTypes: true })
+    .filter((entry) => entry.isDirectory() && entry.name !== "node_modules")
+    .map(({ name }) => `examples/${name}`)
+    .filter((folder) => !existsSync(join(root, folder, "tsconfig.json")));
+  return [tsc, lint, check("types: deno check", deno("check", "mod.ts", "src", "transports", ...examples))];
 }
 
 /** Leaves `viewstamp.tgz` in `home`, and installs it there. npm's scripts rewrite package.json while they run. */
