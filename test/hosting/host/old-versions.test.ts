@@ -42,7 +42,7 @@ async function fiveEuros() {
 test.after.each(closeAll);
 
 test("the manual's recipes for deleting versions refuse older data, and keep newer data as it is", async () => {
-  const [, fields] = /To keep the spread, write `(.*?)`/.exec(manual);
+  const [, fields] = /Put `(.*?)` after the spread/.exec(manual);
   const spread = defineMachine({ ...v2, ...new Function(`return { ${fields} }`)() });
   for (const alone of [printedUnder("Delete old versions"), spread]) {
     const data = await fiveEuros();
