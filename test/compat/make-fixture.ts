@@ -10,6 +10,7 @@ import { basename, join } from "node:path";
 import { freePorts } from "../harness/ports.ts";
 import { writeAgents } from "./fixture-agents.ts";
 import { readJobs, writeJobs, writeNestedSagas, writeParent, writeSagas, writeSuspendedJobs } from "./fixture-jobs.ts";
+import { writeMarket } from "./fixture-market.ts";
 import { writePlain } from "./fixture-plain.ts";
 import { writeTables } from "./fixture-tables.ts";
 import { buildRelease, LAST_RELEASE, listOf, RELEASES, serve, serving } from "./release.ts";
@@ -118,6 +119,7 @@ await Promise.all(nodes.map(({ exited }) => exited));
 await writeTables(built, urls.a, join(folder, "tables"), join(fixture, "tables.backup"));
 await writePlain(built, urls.b, join(folder, "plain"), join(fixture, "plain.backup"));
 await writeAgents(built, urls.c, join(fixture, "agents.br"));
+await writeMarket(built, urls.c, join(fixture, "market.br"));
 // The directory lock names a process and a host, which mean nothing elsewhere.
 const isData = (path: string) => !/^(lock|owner)/i.test(basename(path));
 cpSync(folder, fixture, { recursive: true, filter: isData });

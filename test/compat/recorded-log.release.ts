@@ -1,6 +1,7 @@
 // The recorded logs of every release, whole.
 import { test } from "uvu";
 import { buildOf } from "../state/build.ts";
+import { replayEntries } from "./recorded-entries.ts";
 import { operate, operateWidely } from "./recorded-handlers.ts";
 import { loadLog, runsIn } from "./recorded-log.ts";
 import { replayUsers } from "./recorded-users.ts";
@@ -24,6 +25,11 @@ for (const name of ["0.14.0", "0.14.0-wide", ...later])
   test(`users' handlers give the replies, states, digests and snapshots of ${name}`, () => {
     for (const [index, run] of runsIn(loadLog(`${name}-users`)))
       replayUsers(current, run, name === "0.14.0" ? operate : operateWidely, `run ${index}`);
+  });
+
+for (const release of later.filter((name) => isAtLeast(name, "0.16.0")))
+  test(`subjects, random numbers, full queues and failed commands give the replies and hashes of ${release}`, () => {
+    for (const [index, run] of runsIn(loadLog(`${release}-entries`))) replayEntries(current, run, `run ${index}`);
   });
 
 test.run();

@@ -155,11 +155,12 @@ export class UserReplica {
   }
 }
 
-/** What `UserReplica` needs, from the source of a release. */
+/** What the recordings of users' machines need, from the source of a release. */
 export async function apiOf(folder: string): Promise<Loose> {
   const files = [
     "mod.ts",
     "src/kernel/machine/replicated.ts",
+    "src/kernel/rsm/state/state.ts",
     "src/services/gateway/assembly.ts",
     "src/kernel/protocol/machine-versions.ts",
   ];

@@ -10,6 +10,7 @@ import { buildOf } from "../state/build.ts";
 import { describe, Replica, same } from "../state/replica.ts";
 import { generate } from "../state/runs.ts";
 import { buildFor } from "../state/small-limits.ts";
+import { recordEntries, replayEntries } from "./recorded-entries.ts";
 import { comparable } from "./recorded-log.ts";
 import { apiOf, recordUsers, replayUsers } from "./recorded-users.ts";
 import { extractRelease, LAST_RELEASE } from "./release.ts";
@@ -43,6 +44,12 @@ test(`users' handlers agree with ${LAST_RELEASE} until the switch, and with each
     const level = released.NEWEST_FEATURE_LEVEL - ((seed >> 3) % levels);
     replayUsers(current, recordUsers(released, level, seed, operate), operate, `seed ${seed}`);
   }
+});
+
+test(`whole logs give the replies and hashes of ${LAST_RELEASE}`, async () => {
+  const [released, current] = [await apiOf(folder), await apiOf(root)];
+  for (let seed = first; seed < first + runs; seed++)
+    replayEntries(current, recordEntries(released, seed), `seed ${seed}`);
 });
 
 test.run();

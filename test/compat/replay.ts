@@ -4,11 +4,12 @@ import * as api from "../../mod.ts";
 import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import { replicated } from "../../src/kernel/machine/replicated.ts";
 import { NEWEST_FEATURE_LEVEL } from "../../src/kernel/protocol/machine-versions.ts";
+import { ReplicatedState } from "../../src/kernel/rsm/state/state.ts";
 import { withSystem } from "../../src/services/gateway/assembly.ts";
 import { describe, Replica } from "../state/replica.ts";
 import { comparable, digestOf, runsIn } from "./recorded-log.ts";
 
-export const current = { ...api, builtInMachines, withSystem, replicated, NEWEST_FEATURE_LEVEL };
+export const current = { ...api, builtInMachines, withSystem, replicated, ReplicatedState, NEWEST_FEATURE_LEVEL };
 
 export function replayBuiltIns(machines: object, log: Uint8Array[], few?: number): void {
   for (const [index, run] of runsIn(log, few)) {

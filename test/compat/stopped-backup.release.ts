@@ -30,6 +30,7 @@ const DIGESTS = {
   "0.12.0": "cc31279768d0e4b2",
   "0.13.0": "10c744563bdcd366",
   "0.14.0": "3ec2cb53f6a42cf5",
+  "0.15.0": "bdf4d17944ad197e",
 };
 
 const scratch = bundleFolder();

@@ -13,6 +13,7 @@ import {
   startReplica,
   Table,
   type Transport,
+  VersionedMap,
 } from "../../mod.ts";
 import { connectJobs, viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
@@ -21,6 +22,7 @@ import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import { ROLLBACK_FLOOR } from "../../src/kernel/protocol/release.ts";
 import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
+import { until } from "../harness/until.ts";
 import { within } from "../harness/within.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
 import { loadArchive, unpack } from "./archive.ts";
@@ -33,12 +35,25 @@ import {
   finishSuspendedJobs,
   readJobs,
 } from "./fixture-jobs.ts";
+import { checkMarket, connectMarket, marketMachinesOf } from "./fixture-market.ts";
 import { checkPlain, clubOf } from "./fixture-plain.ts";
 import { checkTables, ledgerOf } from "./fixture-tables.ts";
 import { isAtLeast, listOf, RELEASES, type ReleaseName } from "./release.ts";
 import { inMemory, restoreDate, setDate } from "./surroundings.ts";
 
-const API = { command, connect, connectJobs, defineMachine, kv, locks, MachineError, query, Table, viewstampJobs };
+const API = {
+  command,
+  connect,
+  connectJobs,
+  defineMachine,
+  kv,
+  locks,
+  MachineError,
+  query,
+  Table,
+  VersionedMap,
+  viewstampJobs,
+};
 let folder: string;
 /** The HTTP handler of the node that started last. */
 let serveHttp: (request: Request) => Promise<Response>;
@@ -209,6 +224,30 @@ function testFixtureOf(release: ReleaseName, isThorough: boolean): void {
           await using _node = await startReplica({ id: "a", cluster: { a }, machines, transport, storage });
           await using clients = await connectAgents(API, machines, { cluster: [a], transport });
           await within(`${work.name} of the ${name} data`, work(clients));
+        }
+    });
+
+  if (isAtLeast(release, "0.16.0"))
+    test(`${release}: subjects, indexes and drawn numbers open whole, before and after the switch`, async () => {
+      const [a, machines] = [expected.urls.c, marketMachinesOf(API)];
+      const recording = loadArchive(join(fixture, "market.br"));
+      unpack(recording.files, folder);
+      await copyAndRestore(folder, "market", a);
+      for (const name of ["copied", "restored"])
+        for (const upgradeAfterMs of [Infinity, 0, 0]) {
+          setDate(expected.writtenAt + 3_600_000);
+          const [transport, storage] = [inMemory(), fileStorage(join(folder, name))];
+          await using node = await startReplica({
+            id: "a",
+            cluster: { a },
+            machines,
+            transport,
+            storage,
+            upgradeAfterMs,
+          });
+          await using clients = await connectMarket(API, machines, { cluster: [a], transport });
+          if (upgradeAfterMs === 0) await until("the switch", async () => (await node.status()).hold === undefined);
+          await checkMarket(clients, recording.expected);
         }
     });
 
