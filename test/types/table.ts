@@ -62,7 +62,7 @@ compiles("a table takes its types from its entries", () => {
 compiles("every scan has the iterator helpers, and checks its bounds", () => {
   const posts = new Table<[room: string, at: number], { text: string }>();
   const texts = posts
-    .prefix(["lobby"], { reverse: true, after: ["lobby", 7] })
+    .prefix(["lobby"], { reverse: true, after: ["lobby", 7], through: ["lobby", 1] })
     .map(([, { text }]) => text)
     .toArray();
   yes<Same<typeof texts, string[]>>();
@@ -104,7 +104,7 @@ compiles("an index is checked against its table, and by against its parts", () =
   const found = accounts.by(byTag, ["gold"], { after: ["gold", 5, "ada"] }).next().value;
   yes<Same<typeof found, [string, ReadonlyRow<Account>] | undefined>>();
   accounts.by(byCents, [], { from: [5], reverse: true });
-  accounts.by(byCents, [5], { after: [5, "ada"] });
+  accounts.by(byCents, [5], { after: [5, "ada"], through: [5, "bob"] });
   // @ts-expect-error
   accounts.by(byTag, [5]);
   // @ts-expect-error

@@ -16,6 +16,8 @@ export interface HandlerRules extends Keeping {
   readonly undoesMaps: boolean;
   /** Such a state may also have fields that hold a number, a string, a boolean or a bigint. */
   readonly undoesScalars: boolean;
+  /** A scan refuses a bound or a cursor that does not fit the keys. A query does so at any level. */
+  readonly checksBounds: boolean;
 }
 
 const BY_LEVEL: HandlerRules[] = [];
@@ -30,6 +32,7 @@ export function rulesAt(level: number): HandlerRules {
     reachesLibraries: level >= FEATURE_LEVELS.keptGlobals,
     undoesMaps: level >= FEATURE_LEVELS.undoOfMaps,
     undoesScalars: level >= FEATURE_LEVELS.undoOfScalars,
+    checksBounds: level >= FEATURE_LEVELS.checkedBounds,
   });
 }
 

@@ -19,6 +19,8 @@ export interface RunningHandler {
   rows: RowObserver | undefined;
   /** The handler runs under the rules from before feature level 6. */
   isLenient: boolean;
+  /** The opposite of `HandlerRules.checksBounds`, so that bounds are checked outside a handler. */
+  takesAnyBound: boolean;
   /** See `Keeping`. */
   keepsKinds: boolean;
   keepsHoles: boolean;
@@ -37,6 +39,7 @@ export function runningHandler(): RunningHandler {
   shared ??= (globalThis as { [KEY]?: RunningHandler })[KEY] ??= {
     rows: undefined,
     isLenient: false,
+    takesAnyBound: false,
     keepsKinds: false,
     keepsHoles: false,
     isIndexing: false,

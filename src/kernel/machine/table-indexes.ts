@@ -18,6 +18,14 @@ import type { Direction, Packed, Rows } from "./table-rows.ts";
 
 const NONE: readonly Index[] = [];
 
+/** The entries that begin with `parts`, follow `after` and do not follow `through`. */
+export interface IndexRange {
+  readonly direction: Direction;
+  readonly parts: readonly KeyPart[];
+  readonly after: Key | undefined;
+  readonly through: Key | undefined;
+}
+
 /**
  * The scans that have begun since the last change of an index. They share one record, because a scan may be abandoned
  * without notice, and must then leave nothing behind.
@@ -99,32 +107,17 @@ export class TableIndexes {
   }
 
   /**
-   * The rows whose parts begin with these, from the entry that follows `after`. The first step fixes the candidates and
-   * their order. Each is yielded as it is at its turn, if it still matches then.
-   * @throws {TypeError} at once if the table has no such index
+   * The rows of a range. The first step fixes the candidates and their order. Each is yielded as it is at its turn, if it
+   * still matches then.
    */
-  scan(
-    partsOf: IndexFunction,
-    direction: Direction,
-    parts: readonly KeyPart[],
-    after: Key | undefined,
-  ): Generator<[Key, Packed], undefined> {
-    this.#entriesOf(partsOf);
-    return this.#scan(partsOf, direction, parts, after);
-  }
-
-  *#scan(
-    partsOf: IndexFunction,
-    direction: Direction,
-    parts: readonly KeyPart[],
-    after: Key | undefined,
-  ): Generator<[Key, Packed], undefined> {
-    const entries = this.#entriesOf(partsOf);
+  *scan(partsOf: IndexFunction, range: IndexRange): Generator<[Key, Packed], undefined> {
+    const { direction, parts, after, through } = range;
+    const entries = this.entriesOf(partsOf);
     const scans = (this.#scans ??= { count: 0, before: undefined });
     scans.count++;
     try {
       let last = after;
-      for (const [entry] of entries.scan(direction, parts, true, parts, after)) {
+      for (const [entry] of entries.scan(direction, parts, true, parts, after, through)) {
         last = entry;
         const key = keyIn(entry);
         const row = this.#rows.get(key);
@@ -134,17 +127,18 @@ export class TableIndexes {
       }
       if (scans.before === undefined) return;
       const index = { name: partsOf.name, partsOf };
-      for (const [entry] of (scans.before.get(partsOf) ?? entries).scan(direction, parts, true, parts, last)) {
+      for (const [entry] of (scans.before.get(partsOf) ?? entries).scan(direction, parts, true, parts, last, through)) {
         const key = keyIn(entry);
         const row = this.#rows.get(key);
-        if (row !== undefined && matches(entryFor(index, key, row), direction, parts, after)) yield [key, row];
+        if (row !== undefined && matches(entryFor(index, key, row), range)) yield [key, row];
       }
     } finally {
       scans.count--;
     }
   }
 
-  #entriesOf(partsOf: IndexFunction): Rows {
+  /** @throws {TypeError} if the table has no such index */
+  entriesOf(partsOf: IndexFunction): Rows {
     const mode = this.#mode;
     if (mode.kind === "declared") {
       for (const index of mode.indexes) if (index.partsOf === partsOf) return index.entries;
@@ -160,7 +154,8 @@ export class TableIndexes {
   }
 }
 
-function matches(entry: Key | undefined, direction: Direction, parts: readonly KeyPart[], after?: Key): boolean {
+function matches(entry: Key | undefined, { direction, parts, after, through }: IndexRange): boolean {
   if (entry === undefined || compareKeys(entry, parts) < 0 || compareKeys(entry, endOfPrefix(parts)) > 0) return false;
-  return after === undefined || (direction === "entries" ? 1 : -1) * compareKeys(entry, after) > 0;
+  const follows = (place: Key): boolean => (direction === "entries" ? 1 : -1) * compareKeys(entry, place) > 0;
+  return (after === undefined || follows(after)) && (through === undefined || !follows(through));
 }

@@ -23,6 +23,16 @@ export function kindOfKey(key: Key): string {
   return typeof key === "object" ? "array" : typeof key;
 }
 
+/**
+ * A letter for the type of each part of an array, and a full stop. So the shape of a key's beginning, without that stop,
+ * begins the shape of the key. `k` and `K` stand for the boolean in the entry of an index.
+ */
+export function shapeOf(key: Key): string {
+  let shape = "";
+  for (const part of key as readonly unknown[]) shape += part === false ? "k" : part === true ? "K" : (typeof part)[0];
+  return `${shape}.`;
+}
+
 export function isKeyPart(part: unknown): part is KeyPart {
   return typeof part === "string" || typeof part === "bigint" || (typeof part === "number" && !Number.isNaN(part));
 }

@@ -6,7 +6,7 @@
  */
 import { type KeyRange, KeyRanges, type RangeNode } from "./key-ranges.ts";
 import { compareKeys, type Key, type KeyPart, kindOfKey } from "./table-keys.ts";
-import type { RowsWatcher } from "./table-rows.ts";
+import type { Rows, RowsWatcher } from "./table-rows.ts";
 
 /** One thing that a run has read. A `key` is in `low`, and is no array. */
 export interface Read<Query> extends KeyRange {
@@ -29,6 +29,9 @@ export interface ReadersOwner<Query> {
 
 /** A run that has made so many reads counts as reading all of each table that it goes on to read. */
 const MAX_READS = 1024;
+/** A run whose bound has yet another shape, or a longer one, counts as reading all of the table. */
+const MAX_SHAPES = 64;
+const MAX_SHAPE_LENGTH = 64;
 
 export class TableReaders<Query> implements RowsWatcher {
   readonly #owner: ReadersOwner<Query>;
@@ -38,9 +41,13 @@ export class TableReaders<Query> implements RowsWatcher {
   readonly #ofAll: Set<Query> = new Set();
   /** The types of the keys that were read. A row with a key of another type would make those reads throw. */
   readonly #keyTypes: Set<string> = new Set();
+  /** The shapes of the bounds that were read. Those reads may throw once the table has a shape that they do not fit. */
+  readonly #boundShapes: Set<string> = new Set();
   /** What the open transaction has written. */
   #written: Key[] | "all" = [];
   #size: number;
+  /** That of the table at its last write, if any bounds were read by then. */
+  #shape: string | undefined;
   /** The last recording that has read this table whole, and so needs no other read of it. */
   #wholeIn: Read<Query>[] | undefined;
 
@@ -51,6 +58,12 @@ export class TableReaders<Query> implements RowsWatcher {
 
   usedKeyType(type: string): void {
     if (this.#owner.recording !== undefined) this.#keyTypes.add(type);
+  }
+
+  usedBound(shape: string): void {
+    if (this.#owner.recording === undefined || this.#boundShapes.has(shape)) return;
+    if (this.#boundShapes.size < MAX_SHAPES && shape.length <= MAX_SHAPE_LENGTH) this.#boundShapes.add(shape);
+    else this.readAll();
   }
 
   readKey(key: Key): void {
@@ -100,15 +113,21 @@ export class TableReaders<Query> implements RowsWatcher {
     this.#written = "all";
   }
 
-  committed(size: number): void {
+  committed(size: number, rows: Rows): void {
     const written = this.#written;
     if (written !== "all" && written.length === 0) return;
     this.#written = [];
     if (size !== this.#size) this.#report(this.#ofSize);
     this.#size = size;
-    if (written === "all") return this.reportAll();
+    if (this.#hasOutgrownBounds(rows) || written === "all") return this.reportAll();
     this.#report(this.#ofAll);
     for (const key of written) this.#reportReadersOf(key);
+  }
+
+  #hasOutgrownBounds(rows: Rows): boolean {
+    const before = this.#shape;
+    const shape = (this.#shape = this.#boundShapes.size === 0 ? undefined : rows.shape);
+    return shape !== undefined && shape !== before && this.#boundShapes.values().some((one) => !shape.startsWith(one));
   }
 
   rolledBack(): void {
@@ -119,6 +138,7 @@ export class TableReaders<Query> implements RowsWatcher {
     for (const queries of [this.#ofSize, this.#ofAll, ...this.#ofKey.values()]) this.#report(queries);
     this.#ofKey.clear();
     this.#keyTypes.clear();
+    this.#boundShapes.clear();
     for (const read of this.#ofRange.containing()) this.#reportRange(read);
   }
 

@@ -9,7 +9,7 @@ import { STATE_DEPTH } from "../protocol/codec/values.ts";
 import { assert } from "../protocol/errors.ts";
 import { keyDigest, rowDigest } from "../util/digests.ts";
 import { differences } from "../util/tree-differences.ts";
-import { forkOf, type Tree, treeOf, VersionedMap } from "../util/versioned-map.ts";
+import { firstEntry, forkOf, lastKey, type Tree, treeOf, VersionedMap } from "../util/versioned-map.ts";
 import type { KeyRange } from "./key-ranges.ts";
 import {
   checkKey,
@@ -20,6 +20,7 @@ import {
   keyBytes,
   kindOfKey,
   ownKey,
+  shapeOf,
 } from "./table-keys.ts";
 
 export type { Key, Packed };
@@ -57,6 +58,8 @@ interface Transaction {
 /** Learns what live queries read from the rows of a primary's state, and what is written to them. */
 export interface RowsWatcher {
   usedKeyType(type: string): void;
+  /** The read depends on whether `Rows.shape` begins with this. */
+  usedBound(shape: string): void;
   readKey(key: Key): void;
   /** The scan narrows the returned range to the keys that it has passed. `undefined` while no live query runs. */
   readRange(low: Key | undefined, high: Key | undefined, except: Key | undefined): KeyRange | undefined;
@@ -64,7 +67,7 @@ export interface RowsWatcher {
   readAll(): void;
   wrote(key: Key): void;
   cleared(): void;
-  committed(size: number): void;
+  committed(size: number, rows: Rows): void;
   rolledBack(): void;
 }
 
@@ -96,6 +99,14 @@ export class Rows {
   /** The sum of the rows' digests, so it depends only on the contents. */
   get digest(): number {
     return this.#digest >>> 0;
+  }
+
+  /** The shape of the first and the last key, if both are arrays and have the same. */
+  get shape(): string | undefined {
+    const { map, keyType } = this.#contents;
+    if (keyType !== "array" || map.size === 0) return undefined;
+    const shape = shapeOf(firstEntry(map)![0]);
+    return shape === shapeOf(lastKey(map)) ? shape : undefined;
   }
 
   get(key: Key): Packed | undefined {
@@ -139,8 +150,8 @@ export class Rows {
   }
 
   /**
-   * The entries from `from` through `to`, in the scan's direction, that follow `after`. With `isPrefix`, the upper end
-   * stands for the last key that begins with it.
+   * The entries from `from` through `to`, in the scan's direction, that follow `after` and do not follow `through`.
+   * With `isPrefix`, the upper end stands for the last key that begins with it.
    *
    * After a change, the scan seeks its last key again. So what it yields never depends on the shape of the tree.
    */
@@ -150,13 +161,16 @@ export class Rows {
     isPrefix = false,
     to?: Key,
     after?: Key,
+    through?: Key,
   ): Generator<[Key, Packed], undefined> {
     if (from !== undefined) this.#check(from);
     if (to !== undefined) this.#check(to);
     if (after !== undefined) this.#check(after);
+    if (through !== undefined) this.#check(through);
     const sign = direction === "entries" ? 1 : -1;
     const start = isPrefix && sign < 0 ? endOfPrefix(from as KeyPart[]) : from;
-    const end = isPrefix && sign > 0 ? endOfPrefix(to as KeyPart[]) : to;
+    let end = isPrefix && sign > 0 ? endOfPrefix(to as KeyPart[]) : to;
+    if (through !== undefined && (end === undefined || sign * compareKeys(through, end) < 0)) end = through;
     let last = after === undefined || (start !== undefined && sign * compareKeys(after, start) < 0) ? undefined : after;
     const far = sign > 0 ? "high" : "low";
     const read = this.watcher?.readRange(sign > 0 ? (last ?? start) : end, sign > 0 ? end : (last ?? start), last);
@@ -213,7 +227,7 @@ export class Rows {
   }
 
   commit(): void {
-    this.watcher?.committed(this.size);
+    this.watcher?.committed(this.size, this);
     this.#access = "readOnly";
   }
 

@@ -4,9 +4,10 @@
  */
 import { encodeStored } from "../protocol/codec/stored.ts";
 import { runningHandler } from "./running-handler.ts";
+import { type BoundKind, checkBound, checkUpperEnd } from "./table-bounds.ts";
 import { entryOf } from "./table-index.ts";
 import { TableIndexes } from "./table-indexes.ts";
-import { type Key as AnyKey, checkKey, endOfPrefix, type KeyPart } from "./table-keys.ts";
+import { type Key as AnyKey, checkKey, endOfPrefix, isKeyPart, type KeyPart } from "./table-keys.ts";
 import { type Direction, type Packed, pack, Rows, unpack } from "./table-rows.ts";
 
 /**
@@ -53,7 +54,13 @@ export type KeyPrefix<Parts> = Parts extends readonly unknown[]
 export type IndexOf<Row, Parts = readonly (string | number | bigint)[]> =
   ((row: Row) => Parts | undefined) | ((row: ReadonlyRow<Row>) => Parts | undefined);
 
-/** The options of `prefix`, `between` and `by`. */
+/**
+ * The options of `prefix`, `between` and `by`. A page that is read with `after` and `through` keeps its ends while rows
+ * come and go, so the next page begins after its `through`.
+ *
+ * A cursor or a bound whose parts have other types than the keys', or a cursor of another length, throws a `TypeError`.
+ * An infinite number fits any part, and stands for the parts after it too.
+ */
 export interface ScanOptions<Position> {
   /**
    * Gives the same entries in descending order.
@@ -65,9 +72,14 @@ export interface ScanOptions<Position> {
    * @default none
    */
   readonly after?: Position | undefined;
+  /**
+   * Leaves out the entries that follow this one, in the scan's order. It need not exist any more.
+   * @default none
+   */
+  readonly through?: Position | undefined;
 }
 
-/** The options of `by`. `after` is all parts of a row, followed by its key. */
+/** The options of `by`. `after` and `through` are all parts of a row, followed by its key. */
 export interface IndexScanOptions<Parts extends readonly unknown[], Key> extends ScanOptions<readonly [...Parts, Key]> {
   /**
    * Starts at the rows whose parts begin with these, or else at the next ones in the scan's order. Not with `after`.
@@ -181,7 +193,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * continues with the next key that the table has.
    */
   entries(from?: Key | Partial<Key>): Scan<[Key, ReadonlyRow<Row>]> {
-    return copies(this, this.#rows.scan("entries", copyOf(from as Key | undefined)));
+    return copies(this, this.#rows.scan("entries", this.#start(from)));
   }
 
   /**
@@ -190,7 +202,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    */
   reversed(from?: Key | Partial<Key>): Scan<[Key, ReadonlyRow<Row>]> {
     const isPrefix = Array.isArray(from) && !runningHandler().isLenient;
-    return copies(this, this.#rows.scan("reversed", copyOf(from as Key | undefined), isPrefix));
+    return copies(this, this.#rows.scan("reversed", this.#start(from), isPrefix));
   }
 
   /**
@@ -203,16 +215,22 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * ```
    */
   prefix(parts: KeyPrefix<Key>, options?: ScanOptions<Key>): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
-    const own = partsArgument("the parts of prefix", parts);
-    return copies(this, this.#rows.scan(directionOf("prefix", options), own, true, own, afterOf(options)));
+    const own = partsArgument(this.#rows, parts, "parts", "the parts of prefix");
+    const direction = directionOf("prefix", options);
+    return copies(this, this.#rows.scan(direction, own, true, own, ...this.#cursors(options)));
   }
 
-  /** Iterates like `entries` over exactly the keys from `from` through `to`. `from` is the lower end, also in reverse. */
+  /**
+   * Iterates like `entries` over exactly the keys from `from` through `to`. `from` is the lower end, also in reverse.
+   * @throws {TypeError} if `to` is no key of the table, but the beginning of one; use `prefix` for those keys
+   */
   between(from: Key, to: Key, options?: ScanOptions<Key>): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
-    const [low, high] = [keyArgument(from), keyArgument(to)];
+    const low = fitting(this.#rows, keyArgument(from), "end", "the lower end of between");
+    const high = fitting(this.#rows, keyArgument(to), "end", "the upper end of between");
+    if (!runningHandler().takesAnyBound) checkUpperEnd(this.#rows, high);
     const direction = directionOf("between", options);
     const [start, end] = direction === "entries" ? [low, high] : [high, low];
-    return copies(this, this.#rows.scan(direction, start, false, end, afterOf(options)));
+    return copies(this, this.#rows.scan(direction, start, false, end, ...this.#cursors(options)));
   }
 
   /**
@@ -231,14 +249,17 @@ export class Table<Key extends string | number | bigint | readonly (string | num
     options?: NoInfer<IndexScanOptions<Parts, Key>>,
   ): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
     if (typeof index !== "function") throw new TypeError("by takes a function of the machine's indexes, not its name");
-    const own = parts === undefined ? [] : partsArgument("the parts of by", parts);
     const direction = directionOf("by", options);
-    return copies(this, this.#indexes.scan(index, direction, own, positionOf(direction, options)));
+    const entries = this.#indexes.entriesOf(index);
+    const own = parts === undefined ? [] : partsArgument(entries, parts, "parts", "the parts of by");
+    const after = positionOf(entries, direction, options);
+    const through = entryArgument(entries, options?.through, "the option through of by");
+    return copies(this, this.#indexes.scan(index, { direction, parts: own, after, through }));
   }
 
   /** The keys of `entries(from)`. */
   *keys(from?: Key | Partial<Key>): Scan<Key> {
-    for (const [key] of this.#rows.scan("entries", copyOf(from as Key | undefined))) yield copyOf(key as Key);
+    for (const [key] of this.#rows.scan("entries", this.#start(from))) yield copyOf(key as Key);
   }
 
   /** The rows of `entries(from)`. */
@@ -254,6 +275,19 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   /** Iterates in order over the current entries, unaffected by later changes. */
   snapshot(): Scan<[Key, ReadonlyRow<Row>]> {
     return copies(this, this.#rows.snapshot());
+  }
+
+  /** The scan itself refuses what is no key. */
+  #start(from: unknown): AnyKey | undefined {
+    const own = copyOf(from as AnyKey | undefined);
+    return Array.isArray(own) && own.every(isKeyPart) ? fitting(this.#rows, own, "end", "the start of a scan") : own;
+  }
+
+  #cursors(options: ScanOptions<unknown> | undefined): [after?: AnyKey | undefined, through?: AnyKey | undefined] {
+    if (options === undefined) return [];
+    const cursor = (key: unknown, what: string): AnyKey | undefined =>
+      key === undefined ? undefined : fitting(this.#rows, keyArgument(key), "cursor", what);
+    return [cursor(options.after, "the option after"), cursor(options.through, "the option through")];
   }
 }
 
@@ -272,15 +306,20 @@ function keyArgument(key: unknown): AnyKey {
   return copyOf(key as AnyKey);
 }
 
-function partsArgument(what: string, parts: unknown): KeyPart[] {
+function fitting<Bound extends AnyKey>(rows: Rows, bound: Bound, kind: BoundKind, what: string): Bound {
+  if (!runningHandler().takesAnyBound) checkBound(rows, bound, kind, what);
+  return bound;
+}
+
+function partsArgument(rows: Rows, parts: unknown, kind: BoundKind, what: string): KeyPart[] {
   if (!Array.isArray(parts)) throw new TypeError(`${what} must be an array, such as ["ada"]`);
-  return keyArgument(parts) as KeyPart[];
+  return fitting(rows, keyArgument(parts) as KeyPart[], kind, what);
 }
 
 /** Also checks the options' names, because a misspelt one would give other entries. */
 function directionOf(method: "prefix" | "between" | "by", options: ScanOptions<unknown> | undefined): Direction {
   if (options === undefined) return "entries";
-  const known = method === "by" ? ["reverse", "after", "from"] : ["reverse", "after"];
+  const known = method === "by" ? ["reverse", "after", "through", "from"] : ["reverse", "after", "through"];
   const isObject = typeof options === "object" && options !== null;
   if (!isObject || Object.keys(options).some((name) => !known.includes(name)))
     throw new TypeError(`the options of ${method} must be an object with any of ${known.join(", ")}`);
@@ -289,24 +328,24 @@ function directionOf(method: "prefix" | "between" | "by", options: ScanOptions<u
   return reverse ? "reversed" : "entries";
 }
 
-function afterOf({ after }: ScanOptions<unknown> = {}): AnyKey | undefined {
-  return after === undefined ? undefined : keyArgument(after);
-}
-
 /** The place among an index's entries after which a scan begins. No entry consists of parts alone. */
 function positionOf(
+  entries: Rows,
   direction: Direction,
   { from, after }: { from?: unknown; after?: unknown } = {},
 ): AnyKey | undefined {
-  if (from !== undefined) {
-    if (after !== undefined) throw new TypeError("by takes only one of the options from and after");
-    const parts = partsArgument("the option from of by", from);
-    return direction === "entries" ? parts : endOfPrefix(parts);
-  }
-  if (after === undefined) return undefined;
-  if (!Array.isArray(after) || after.length === 0)
-    throw new TypeError('the option after of by must be the parts of a row followed by its key, such as ["ada", 7]');
-  return entryOf(keyArgument(after.slice(0, -1)) as KeyPart[], keyArgument(after.at(-1)));
+  if (from === undefined) return entryArgument(entries, after, "the option after of by");
+  if (after !== undefined) throw new TypeError("by takes only one of the options from and after");
+  const parts = partsArgument(entries, from, "end", "the option from of by");
+  return direction === "entries" ? parts : endOfPrefix(parts);
+}
+
+function entryArgument(entries: Rows, cursor: unknown, what: string): AnyKey | undefined {
+  if (cursor === undefined) return undefined;
+  if (!Array.isArray(cursor) || cursor.length === 0)
+    throw new TypeError(`${what} must be the parts of a row followed by its key, such as ["ada", 7]`);
+  const entry = entryOf(keyArgument(cursor.slice(0, -1)) as KeyPart[], keyArgument(cursor.at(-1)));
+  return fitting(entries, entry, "cursor", what);
 }
 
 function* copies<Key, Row>(table: object, entries: Iterable<[AnyKey, Packed]>): Generator<[Key, Row], undefined> {

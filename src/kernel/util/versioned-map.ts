@@ -115,6 +115,19 @@ function removeAt(items: unknown[], index: number): void {
 /** The first entry of `map.entries(from)`, without the cost of a generator for each level of the tree. */
 export let firstEntry: <Key, Value>(map: VersionedMap<Key, Value>, from?: Key) => [Key, Value] | undefined;
 
+/** The map must not be empty. */
+export function lastKey<Key, Value>(map: VersionedMap<Key, Value>): Key {
+  return lastKeyIn(treeOf(map))!;
+}
+
+/** A leaf that could not be joined with a neighbour may be empty. */
+function lastKeyIn<Key, Value>(node: Node<Key, Value>): Key | undefined {
+  if (node.kind === "leaf") return node.keys.at(-1);
+  let key: Key | undefined;
+  for (let at = node.children.length - 1; key === undefined && at >= 0; at--) key = lastKeyIn(node.children[at]!);
+  return key;
+}
+
 /** A copy in constant time. The two maps share their nodes, and each copies a node before changing it. */
 export let forkOf: <Key, Value>(map: VersionedMap<Key, Value>) => VersionedMap<Key, Value>;
 

@@ -7,6 +7,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, MachineError, query, Table } from "../../../mod.ts";
+import { runningHandler } from "../../../src/kernel/machine/running-handler.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 import { sample } from "../../harness/seeds.ts";
 import { drain, type Host, hostAt, sameBytes } from "./support.ts";
@@ -42,7 +43,7 @@ class Reference {
   prefix = (parts, options) => this.#walk((key) => (begins(key, parts) ? key : undefined), options);
   between = (from, to, options) =>
     this.#walk((key) => (order(from, key) <= 0 && order(key, to) <= 0 ? key : undefined), options);
-  *by(index, parts = [], { reverse = false, after = undefined, from = undefined } = {}) {
+  *by(index, parts = [], { reverse = false, after = undefined, through = undefined, from = undefined } = {}) {
     const placeOf = (key, row) => {
       const own = index(structuredClone(row));
       if (own === undefined || !begins(own, parts)) return undefined;
@@ -50,14 +51,17 @@ class Reference {
       return isSkipped ? undefined : [own, key];
     };
     const start = after && [after.slice(0, -1), after.at(-1)];
-    const matches = (place) => place !== undefined && (!start || (reverse ? -1 : 1) * order(place, start) > 0);
+    const end = through && [through.slice(0, -1), through.at(-1)];
+    const follows = (place, other) => (reverse ? -1 : 1) * order(place, other) > 0;
+    const matches = (place) =>
+      place !== undefined && (!start || follows(place, start)) && !(end && follows(place, end));
     const places = this.rows.map((entry) => placeOf(...entry)).filter(matches);
     for (const [, key] of places.sort((a, b) => (reverse ? order(b, a) : order(a, b)))) {
       const entry = this.rows.find(([other]) => order(other, key) === 0);
       if (entry !== undefined && matches(placeOf(...entry))) yield entry;
     }
   }
-  *#walk(placeOf, { reverse = false, after = undefined } = {}) {
+  *#walk(placeOf, { reverse = false, after = undefined, through = undefined } = {}) {
     const sign = reverse ? -1 : 1;
     for (let last = after; ;) {
       let next: { place: unknown; key: unknown; row: unknown } | undefined;
@@ -66,7 +70,7 @@ class Reference {
         if (place === undefined || (last !== undefined && sign * order(place, last) <= 0)) continue;
         if (next === undefined || sign * order(place, next.place) < 0) next = { place, key, row };
       }
-      if (next === undefined) return;
+      if (next === undefined || (through !== undefined && sign * order(next.place, through) > 0)) return;
       last = next.place;
       yield [next.key, next.row];
     }
@@ -101,8 +105,13 @@ function operate(state, seed: number, indexes, create): unknown[] {
   const name = pick(NAMES);
   const key = () => dice.key(name);
   const seen: unknown[] = [];
+  // These tables mix shapes and get bounds of any shape. `table-bounds.test.ts` has the law of the refusals.
+  runningHandler().takesAnyBound = true;
   const write = (table = state[name], at = key()) => (below(4) === 0 ? table.delete(at) : table.set(at, row()));
-  const options = (after) => pick([undefined, {}, { reverse: true }, { after, reverse: below(2) === 0 }]);
+  const cursors = (cursor) =>
+    pick([{ after: cursor() }, { through: cursor() }, { after: cursor(), through: cursor() }]);
+  const options = (cursor) => pick([undefined, {}, { reverse: true }, { ...cursors(cursor), reverse: below(2) === 0 }]);
+  const entry = () => [...parts(), key()];
   const read = (table, scan) => {
     const writes = below(3) === 0;
     for (const entry of scan.take(below(25))) {
@@ -111,15 +120,14 @@ function operate(state, seed: number, indexes, create): unknown[] {
     }
   };
   const by = (table, index) => {
-    const how = pick([options([...parts(), key()]), { from: parts(), reverse: below(2) === 0 }]);
+    const how = pick([options(entry), { from: parts(), through: pick([undefined, entry()]), reverse: below(2) === 0 }]);
     if (index !== undefined) read(table, table.by(index, pick([undefined, parts(1), parts()]), how));
   };
   const byDeclared = () => by(state[name], pick(Object.values(indexes[name])));
   /** Two scans take turns, while rows are moved, added and deleted, and further scans are nested or abandoned. */
   const rewrite = (table, functions) => {
     if (functions.length === 0) return;
-    const begin = () =>
-      table.by(pick(functions), pick([[], [], parts(1)]), pick([options([...parts(), key()]), { from: parts(1) }]));
+    const begin = () => table.by(pick(functions), pick([[], [], parts(1)]), pick([options(entry), { from: parts(1) }]));
     const scans = [begin(), begin()];
     const keys = [key(), ...[...table.entries()].map(([one]) => one)];
     for (let left = below(20); left > 0; left--) {
@@ -144,8 +152,8 @@ function operate(state, seed: number, indexes, create): unknown[] {
   const operations = [
     () => write(),
     () => Array.from({ length: below(40) }, () => write()),
-    () => read(state[name], state[name].between(key(), key(), options(key()))),
-    () => name === "arrays" && read(state[name], state[name].prefix(parts(), options(key()))),
+    () => read(state[name], state[name].between(key(), key(), options(key))),
+    () => name === "arrays" && read(state[name], state[name].prefix(parts(), options(key))),
     byDeclared,
     byDeclared,
     () =>
@@ -153,6 +161,7 @@ function operate(state, seed: number, indexes, create): unknown[] {
     () => rare[pick([below(30), 2, 3])]?.(),
   ];
   for (let left = below(5); left >= 0; left--) pick(operations)();
+  runningHandler().takesAnyBound = false;
   return seen;
 }
 

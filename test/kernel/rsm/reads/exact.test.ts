@@ -57,6 +57,16 @@ const CASES = {
   "the first rows": [({ lots }) => lots.keys().take(2).toArray(), [lot(21), lot(30)], lot(5)],
   "the last rows": [({ lots }) => lots.reversed().take(2).toArray(), [lot(19), lot(10)], lot(99)],
   "a page": [({ lots }) => lots.between(0, 99, { after: 10 }).next().value, [lot(10), lot(21)], lot(11)],
+  "a page with an end": [
+    ({ lots }) => lots.between(0, 99, { after: 10, through: 25 }).toArray(),
+    [lot(10), lot(26), lot(30), lot(100)],
+    lot(25),
+  ],
+  "a page of an index": [
+    ({ lots }) => lots.by(bySeller, [], { after: ["s10", 10], through: ["s25", 25] }).toArray(),
+    [lot(26, "s25"), lot(1), lot(99)],
+    lot(24, "s25"),
+  ],
   "an index": [({ lots }) => lots.by(bySeller, ["s20"]).toArray(), [lot(10), lot(40, "s3")], lot(40, "s20")],
   "a row of an index": [({ lots }) => lots.by(bySeller, ["s20"]).toArray(), [lot(30, "s21")], lot(20)],
   "the size": [({ lots }) => lots.size, [lot(10), bid(["a"])], lot(11)],

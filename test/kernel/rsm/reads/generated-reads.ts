@@ -20,9 +20,13 @@ function write(state, [op, name, key, value]) {
 }
 
 function scan(state, [op, name, key, n, options]) {
-  if (op === "prefix") return state.b.prefix([`u${n % 4}`], { ...options, after: options.after && [`u${n % 4}`, 1] });
-  if (op === "between") return state.c.between(n, 2 * n + 1, { ...options, after: options.after && n + 1 });
-  if (op === "by") return state.c.by(byRest, [n % 3], { ...options, after: options.after && [n % 3, 5] });
+  const { reverse, after, through } = options;
+  const within = (first, last) => ({ reverse, after: after && first, through: through && last });
+  const user = `u${n % 4}`;
+  if (op === "prefix") return state.b.prefix([user], within([user, 1], [user, n === 5 ? "2" : 2]));
+  if (op === "between" && name === "b") return state.b.between([user], n % 2 ? [user, 2] : ["u2"], within([user], key));
+  if (op === "between") return state.c.between(n, 2 * n + 1, within(n + 1, n + 2));
+  if (op === "by") return state.c.by(byRest, [n % 3], within([n % 3, 5], [n % 3, n === 5 ? "8" : 2 * n]));
   if (op === "snapshot") return state[name].snapshot();
   return state[name][op](n === 4 ? undefined : key);
 }
@@ -93,7 +97,13 @@ export function generator(random: Random) {
   };
   const step = (ops) => {
     const name = pick(["a", "b", "c"]);
-    return [pick(ops), name, keyOf(name), below(6), { reverse: random.chance(0.5), after: pick([undefined, 1]) }];
+    return [
+      pick(ops),
+      name,
+      keyOf(name),
+      below(6),
+      { reverse: random.chance(0.5), after: pick([undefined, 1]), through: pick([undefined, 1]) },
+    ];
   };
   const readStep = () => step(random.chance(0.01) ? ["many"] : random.chance(0.35) ? RARE_READS : COMMON_READS);
   return {
