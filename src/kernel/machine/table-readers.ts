@@ -113,7 +113,7 @@ export class TableReaders<Query> implements RowsWatcher {
     this.#written = "all";
   }
 
-  committed(size: number, rows: Rows): void {
+  committed(size: number, rows?: Rows): void {
     const written = this.#written;
     if (written !== "all" && written.length === 0) return;
     this.#written = [];
@@ -124,9 +124,9 @@ export class TableReaders<Query> implements RowsWatcher {
     for (const key of written) this.#reportReadersOf(key);
   }
 
-  #hasOutgrownBounds(rows: Rows): boolean {
+  #hasOutgrownBounds(rows: Rows | undefined): boolean {
     const before = this.#shape;
-    const shape = (this.#shape = this.#boundShapes.size === 0 ? undefined : rows.shape);
+    const shape = (this.#shape = this.#boundShapes.size === 0 ? undefined : rows?.shape);
     return shape !== undefined && shape !== before && this.#boundShapes.values().some((one) => !shape.startsWith(one));
   }
 
