@@ -21,6 +21,7 @@ import { checkOptions } from "../services/edge/checks.ts";
 import { ClusterChoice } from "../services/edge/cluster-choice.ts";
 import { Cohorts } from "../services/edge/cohort.ts";
 import { commit } from "../services/edge/commit.ts";
+import { credentialsOf } from "../services/edge/credential.ts";
 import { jobCalls } from "../services/edge/jobs.ts";
 import { type LockCallback, requestLock } from "../services/edge/locks.ts";
 import { Requests } from "../services/edge/requests.ts";
@@ -62,7 +63,7 @@ export function edgeClient<Queues extends object = UntypedQueues>(options: EdgeC
   const traffic = new Traffic(systemClock.now, silenceMs);
   const settings: Settings = {
     urls,
-    credential,
+    credentials: credentialsOf(credential),
     timeoutMs,
     silenceMs,
     fetch,

@@ -82,7 +82,7 @@ export type ErrorCode =
   | "Overloaded"
   /** The state has reached its quota, and the command could make it larger. */
   | "QuotaExceeded"
-  /** The credential is missing, invalid or expired. */
+  /** The credential is missing, invalid, expired, or for another subject than the client's first. */
   | "Unauthorized"
   /** The credential lacks a right; the message names it. */
   | "Forbidden"

@@ -2,7 +2,9 @@
  * A subscription is a watch of the messages' keys. After a snapshot, the messages that still live are replayed.
  * @module
  */
+
 import { firstOf } from "../../kernel/client/aborts.ts";
+import { isCredentialFault } from "../../kernel/client/connection/own-subject.ts";
 import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import { checkOption, checkSignal, invalidOption, refuseUnknown } from "../../kernel/protocol/option-checks.ts";
 import { printable } from "../../kernel/util/printable.ts";
@@ -65,7 +67,8 @@ export async function subscribe(
       // The keys changed faster than their snapshot could be read. That took many round trips, so this does not spin.
       if (hasCode(error, "Overloaded")) return void follow(position);
       // The credential function has thrown, so no right is lost. The next watch waits for its next try.
-      if (hasCode(error, "Unauthorized") && error.cause !== undefined) return void follow(position);
+      if (hasCode(error, "Unauthorized") && !isCredentialFault(error, "otherSubject") && error.cause !== undefined)
+        return void follow(position);
       report(error, true);
     }
     release();

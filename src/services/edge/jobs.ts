@@ -9,6 +9,7 @@ import { runMethod, withDateInMs } from "../jobs/client/managing.ts";
 import { type CallName, JOB_CALLS } from "../jobs/machine/call-table.ts";
 import { lowestVersion } from "../jobs/machine/lowest-version.ts";
 import { methodOf, post } from "./calls.ts";
+import { forCaller } from "./credential.ts";
 import type { Settings } from "./send.ts";
 import { readStream } from "./streams.ts";
 import type { EdgeApp } from "./types.ts";
@@ -16,9 +17,9 @@ import type { EdgeApp } from "./types.ts";
 /** The inputs of `addMany` and `schedule`. */
 type Fields = { readonly jobs?: unknown; readonly name: string; readonly schedule?: unknown };
 
-export function jobCalls(settings: Settings): EdgeApp["jobs"] {
+export function jobCalls(shared: Settings): EdgeApp["jobs"] {
   const senderOf =
-    (options: object): Send =>
+    (settings: Settings, options: object): Send =>
     (name, given) => {
       const fields = given as Fields;
       // The node computes the first slot, so this bundle needs no parser of cron expressions.
@@ -36,13 +37,13 @@ export function jobCalls(settings: Settings): EdgeApp["jobs"] {
       const kind = JOB_CALLS[name as CallName].kind === "query" ? "read" : "command";
       return methodOf(settings, "viewstampJobs", name, kind, version)(input, options);
     };
-  const jobs: Record<string, unknown> = { read: readStream.bind(undefined, settings) };
+  const jobs: Record<string, unknown> = { read: readStream.bind(undefined, shared) };
   for (const [name, { args, options = [] }] of Object.entries(JOB_CALLS))
     if (args !== undefined)
       jobs[name] = async (...given: unknown[]) => {
         const { [args.length]: own = {} } = given;
         refuseUnknown(own, [...options, "signal", "timeoutMs"], name);
-        const reply: unknown = await runMethod(name as CallName, given, senderOf);
+        const reply: unknown = await runMethod(name as CallName, given, senderOf.bind(undefined, forCaller(shared)));
         return name === "stepResult" ? Object(reply).value : reply;
       };
   return jobs as never;

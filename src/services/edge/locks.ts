@@ -7,6 +7,7 @@ import { checkOption, invalidOption } from "../../kernel/protocol/option-checks.
 import { STEAL_TIMEOUT_MS } from "../locks/machine/steal-timeout.ts";
 import { checkOptions } from "./checks.ts";
 import { newKey } from "./cohort.ts";
+import { forCaller } from "./credential.ts";
 import { hold, type Lease, sendLease, trustedMs } from "./lease.ts";
 import { enterLocalQueue } from "./local-queue.ts";
 import { type Answer, type Call, type Settings, send } from "./send.ts";
@@ -22,7 +23,7 @@ const MAX_PATH_LENGTH = 16 * 1024;
 const DEFAULT_TTL_MS = 10_000;
 
 export async function requestLock(
-  settings: Settings,
+  shared: Settings,
   name: string,
   options: EdgeLockOptions,
   callback: LockCallback,
@@ -35,10 +36,11 @@ export async function requestLock(
   checkOption(typeof callback === "function", "callback", "a function", callback);
   checkOptions(options, OPTIONS, "a lock request", MAX_WAIT_MS);
   const { mode = "exclusive", ifAvailable, steal, signal, owner } = options;
-  const { timeoutMs = settings.timeoutMs, ttlMs = DEFAULT_TTL_MS } = options;
+  const { timeoutMs = shared.timeoutMs, ttlMs = DEFAULT_TTL_MS } = options;
   checkOption(!(steal && ifAvailable), "steal", "false with ifAvailable", "true");
   signal?.throwIfAborted();
 
+  const settings = forCaller(shared);
   const what = `the lock ${JSON.stringify(name.slice(0, 80))}`;
   const elapsed = startStopwatch(settings.environment);
   const waitMs = (): number => (ifAvailable ? 0 : Math.max(1, Math.floor(timeoutMs - elapsed())));

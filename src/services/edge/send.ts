@@ -7,7 +7,6 @@
  * @module
  */
 
-import type { ClientCredential } from "../../kernel/client/options.ts";
 import type { Environment, Timer } from "../../kernel/protocol/environment.ts";
 import { type ErrorCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import { backoffMs } from "../../kernel/util/backoff.ts";
@@ -15,7 +14,7 @@ import { type Ack, ackHeader, type PendingAcks } from "./acks.ts";
 import { MAX_CALL_MS } from "./checks.ts";
 import type { ClusterChoice } from "./cluster-choice.ts";
 import { Cohort, type Cohorts } from "./cohort.ts";
-import { authorizationOf } from "./credential.ts";
+import { authorizationOf, type Credentials } from "./credential.ts";
 import type { OpenAttempt, Requests } from "./requests.ts";
 import type { Answered, Failure, ReplyHeaders } from "./responses.ts";
 import { type Stopwatch, startStopwatch } from "./stopwatch.ts";
@@ -26,7 +25,7 @@ import type { Hedge, Traffic, Transfer } from "./traffic.ts";
  */
 export interface Settings {
   readonly urls: readonly string[];
-  readonly credential: ClientCredential;
+  readonly credentials: Credentials;
   readonly acks: PendingAcks;
   readonly cluster: ClusterChoice;
   readonly cohorts: Cohorts;
@@ -217,13 +216,14 @@ class Attempts {
 
   /** Rejects with the error that ends the call. */
   async #ask(node: number, attempt: OpenAttempt): Promise<void> {
-    const { urls, cluster, credential, environment, requests } = this.#settings;
+    const { urls, cluster, credentials, environment, requests } = this.#settings;
     const { method, path, body, timeoutMs } = this.#call;
     const url = urls[node] as string;
     this.#reasons.getOrInsert(url, "no answer");
-    const authorization = await this.#cohort.together(authorizationOf(credential)).catch((error: ViewstampError) => {
-      throw this.#errorOf(error.code, error.message, error.cause);
+    const credential = await this.#cohort.together(credentials.next()).catch((error: ViewstampError) => {
+      throw this.#errorOf(error.code, error.message, error.cause, error.data);
     });
+    const authorization = authorizationOf(credential);
     if (attempt.isCancelled) return;
     // Timers fire late after the function was frozen, and by then the cluster may have forgotten the idempotency key.
     if (this.#elapsed() >= timeoutMs) return this.#timeOut();
@@ -278,7 +278,7 @@ class Attempts {
   }
 
   #retryOrThrow(failure: Failure, attempt: OpenAttempt, url: string, sinceSent: Stopwatch): void {
-    const { urls, credential, silenceMs } = this.#settings;
+    const { urls, credentials, silenceMs } = this.#settings;
     if (failure.type === "error") throw this.#errorOf(failure.code, failure.reason, failure.cause);
     if (failure.type === "misdirected") this.#foreign.add(url);
     if (2 * this.#foreign.size > urls.length && this.#failed + 1 >= urls.length) {
@@ -289,7 +289,7 @@ class Attempts {
       // A credential can expire on the way or during a wait, and a function then gives a fresh one.
       this.#outdated ??= new Set([attempt, ...this.#open]);
       const mayHaveExpired = this.#outdated.has(attempt) || sinceSent() > silenceMs;
-      if (typeof credential !== "function" || !mayHaveExpired) throw this.#errorOf(failure.code, failure.reason);
+      if (!credentials.isRenewable || !mayHaveExpired) throw this.#errorOf(failure.code, failure.reason);
     }
     if (failure.type === "untrusted") {
       this.#untrusted.add(url);
@@ -303,10 +303,11 @@ class Attempts {
     this.#startAfter(backoffMs(FIRST_RETRY_MS, rounds, { maxMs: MAX_RETRY_MS, jitter: this.#cohort.random }));
   }
 
-  #errorOf(code: ErrorCode, text: string, cause?: unknown): ViewstampError {
+  #errorOf(code: ErrorCode, text: string, cause?: unknown, data: ViewstampError["data"] = {}): ViewstampError {
     const { what, isCommand = false } = this.#call;
     return new ViewstampError(code, `${what}: ${text}`, {
       cause,
+      data,
       outcomeUnknown: isCommand && this.#undecided > 0,
     });
   }

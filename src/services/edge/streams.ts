@@ -7,18 +7,19 @@ import { HEARTBEAT_MS, RETRY_MS } from "../../kernel/client/http/events.ts";
 import { fromJson } from "../../kernel/client/http/json.ts";
 import type { StreamEvent } from "../jobs/machine/calls.ts";
 import { checkOptions } from "./checks.ts";
-import { authorizationOf } from "./credential.ts";
+import { authorizationOf, forCaller } from "./credential.ts";
 import { linesOf } from "./lines.ts";
 import { type Settings, send } from "./send.ts";
 import type { EdgeJobStreams } from "./types.ts";
 
 export async function* readStream(
-  settings: Settings,
+  shared: Settings,
   queue: string,
   id: string,
   options: Parameters<EdgeJobStreams["read"]>[2] = {},
 ): AsyncGenerator<StreamEvent, void> {
   checkOptions(options, ["after", "signal", "timeoutMs"], "read");
+  const settings = forCaller(shared);
   let { after, signal, timeoutMs = settings.timeoutMs } = options;
   const path = (): string =>
     `watch/stream?${new URLSearchParams({ queue, id, ...(after !== undefined && { after }) })}`;
@@ -47,7 +48,7 @@ export async function* readStream(
 
 /** Ends without an error when the response fails or falls silent. */
 async function* follow(
-  { cluster, credential, environment, fetch }: Settings,
+  { cluster, credentials, environment, fetch }: Settings,
   url: string,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<StreamEvent, void> {
@@ -56,7 +57,7 @@ async function* follow(
   let silence = environment.setTimer(3 * HEARTBEAT_MS, abort);
   signal?.addEventListener("abort", abort);
   try {
-    const headers = { accept: cluster.accept, ...(await authorizationOf(credential)) };
+    const headers = { accept: cluster.accept, ...authorizationOf(await credentials.next()) };
     for await (const lines of linesOf(await fetch(url, { headers, redirect: "manual", signal: request.signal }))) {
       silence.cancel();
       for (const line of lines)

@@ -35,7 +35,11 @@ export interface EdgeClientOptions {
    * `https://`.
    */
   readonly cluster: ClusterAddresses;
-  /** Identifies this client to a cluster that has a secret. A function is called before every HTTP request. */
+  /**
+   * Identifies this client to a cluster that has a secret. A function is called before every HTTP request. Each call,
+   * held lock and stream keeps the subject with which it began, and fails with `Unauthorized` instead of going on as
+   * another.
+   */
   readonly credential?: ClientCredential | undefined;
   /**
    * The time limit of calls and lock requests that have no `timeoutMs` of their own. Default 30 000, at most 1 800 000.
@@ -58,7 +62,8 @@ export interface EdgeClientOptions {
    * Sends the requests. For a service binding, pass `env.NODES.fetch.bind(env.NODES)`. Default: the global `fetch`.
    *
    * Your function might add the current user's identity to each request, so calls share a request only if you also pass
-   * `credential`. On a cluster without a secret, pass `credential: ""`.
+   * `credential`. On a cluster without a secret, pass `credential: ""`. Only `credential` keeps a retry from running
+   * as a user who has signed in meanwhile.
    */
   readonly fetch?: ((url: string, init: RequestInit) => Promise<Response>) | undefined;
 }

@@ -331,6 +331,21 @@ test("a subscription outlasts a credential function that throws for a while", as
   assert.is(await until("the message", () => heard[0]), 1);
 });
 
+test("a credential for another subject ends a subscription, a watch and a live query", async () => {
+  const secret = generateSecret();
+  await using cluster = await startCluster({ nodes: 1, machine: kv, secret });
+  let subject = "ada";
+  const client = await cluster.connect({
+    credential: () => issueCredential({ secret, subject, rights: ["kv:read:*"], ttlMs: 2000 }),
+  });
+  const heard = await listen(createChannels(client), "a");
+  const streams = [client.watch({ prefix: "k" }), client.get.live("k", { onTrouble() {} })];
+  const ends = streams.map((stream) => Array.fromAsync(stream).catch(({ data }) => data.reason));
+  subject = "bob";
+  assert.equal(await until("the end", () => heard[0]), { error: "Unauthorized", ended: true });
+  assert.equal(await Promise.all(ends), ["otherSubject", "otherSubject"]);
+});
+
 test("lost rights end a subscription", async () => {
   const secret = generateSecret();
   await using cluster = await startCluster({ nodes: 1, machine: kv, secret });

@@ -111,10 +111,10 @@ test("a page in Chromium gets its lock from a cluster on another origin", async 
   assert.equal(faults, []);
 });
 
-test("the bundle stays under 17 kB", async () => {
+test("the bundle stays under 18 kB", async () => {
   const { code } = await bundle('export { edgeClient } from "./src/entry/edge.ts";');
   const { length } = gzipSync(code, { level: 9 });
-  assert.ok(length < 17_000, `${length} bytes`);
+  assert.ok(length < 18_000, `${length} bytes`);
 });
 
 test.run();

@@ -29,6 +29,7 @@ export class CallError extends Error {
 }
 
 let credential = stored("credential") ?? "";
+let signIn = new AbortController();
 let firstNode: string | undefined;
 let hasSeenOthers = false;
 
@@ -41,8 +42,15 @@ export function hasCredential(): boolean {
   return credential !== "";
 }
 
+/** Aborts when the credential changes, so that what one user has begun does not go on as the next. */
+export function currentSignIn(): AbortSignal {
+  return signIn.signal;
+}
+
 /** The empty string signs out. */
 export function setCredential(text: string): void {
+  signIn.abort();
+  signIn = new AbortController();
   credential = text;
   store("credential", text || undefined);
 }
@@ -55,7 +63,7 @@ export const call: Call = async (name, input) => (await read(name, input)).body 
  */
 export async function read(name: ReadName, input: object): Promise<Answer> {
   const ended = new AbortController();
-  const signal = AbortSignal.any([ended.signal, AbortSignal.timeout(READ_TIMEOUT_MS)]);
+  const signal = AbortSignal.any([ended.signal, currentSignIn(), AbortSignal.timeout(READ_TIMEOUT_MS)]);
   const { promise, resolve, reject } = Promise.withResolvers<Answer>();
   let [tries, failures] = [0, 0];
   let behind: Answer | undefined;

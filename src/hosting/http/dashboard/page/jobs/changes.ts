@@ -5,7 +5,7 @@
 import { h } from "preact";
 import { useState } from "preact/hooks";
 import type { Acted, JobAction } from "../../api.ts";
-import { CallError } from "../api-client.ts";
+import { CallError, currentSignIn } from "../api-client.ts";
 import { Confirm, type ConfirmProps } from "../confirm.ts";
 import type { Form } from "../form.ts";
 import { plural } from "../format.ts";
@@ -70,8 +70,11 @@ export function useChanges(): Changes {
 
 /** A change of all jobs may take several requests, each with a deadline of its own. */
 async function act(input: JobAction): Promise<Acted> {
+  const signIn = currentSignIn();
   let total = await send("act", input);
   while (total.next !== undefined && "state" in input) {
+    if (signIn.aborted)
+      throw new CallError({ code: "Unauthorized", message: "it has stopped, because its user signed out" });
     const { changed = 0, remaining = 0, next: after } = total;
     const part = await send("act", { ...input, after }).catch(({ code, message, outcomeUnknown }: CallError) => {
       const jobs = `${outcomeUnknown ? "at least " : ""}${plural(changed, "job")}`;

@@ -1,0 +1,50 @@
+/**
+ * Keeps a caller who it is. A credential function may return another user's credential at any time, as after a login in
+ * another tab. A node can notice that only within one connection, so the client must.
+ * @module
+ */
+import { ViewstampError } from "../../protocol/errors.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
+
+/**
+ * The `data.reason` of an `Unauthorized` error that no node has sent. `credentialFunction` is an outage: the function
+ * has thrown, hung or returned no credential. `otherSubject` means that the client's user has left.
+ */
+export type CredentialFault = "credentialFunction" | "otherSubject";
+
+export function credentialError(reason: CredentialFault, text: string, cause?: unknown): ViewstampError {
+  return new ViewstampError("Unauthorized", text, { cause, data: { reason } });
+}
+
+export function isCredentialFault(error: unknown, reason: CredentialFault): boolean {
+  return error instanceof ViewstampError && error.code === "Unauthorized" && error.data["reason"] === reason;
+}
+
+/**
+ * The subject of the first credential, even if no node has accepted that: the calls that wait were made for its user.
+ */
+export class OwnSubject {
+  /** `null` for a caller without a credential. */
+  #subject: string | null | undefined;
+
+  /** Why this credential must not be presented, if it must not. */
+  refusalOf(credential: string): ViewstampError | undefined {
+    const subject = credential === "" ? null : subjectIn(credential);
+    if (this.#subject === undefined) this.#subject = subject;
+    if (subject === undefined || subject === this.#subject) return undefined;
+    const [other, own] = [subject, this.#subject].map((one) => (one === null ? "nobody" : JSON.stringify(one)));
+    return credentialError(
+      "otherSubject",
+      `the new credential is for ${other}, but the first was for ${own}: create a new client to change the subject`,
+    );
+  }
+}
+
+/** Reads the claim without verifying it. A text without one names no user, and the nodes say what is wrong with it. */
+function subjectIn(credential: string): string | undefined {
+  const subject: unknown = unlessThrown(() => {
+    const claims = Uint8Array.fromBase64(credential.split(".")[1] as string, { alphabet: "base64url" });
+    return JSON.parse(new TextDecoder().decode(claims)).sub;
+  });
+  return typeof subject === "string" ? subject : undefined;
+}
