@@ -56,6 +56,7 @@ const codes: Partial<Record<ErrorCode, number>> = {
   LockLost: exitCode.lockLost,
   Unauthorized: exitCode.denied,
   Forbidden: exitCode.denied,
+  NotAllowed: exitCode.denied,
   QuotaExceeded: exitCode.quotaExceeded,
 };
 

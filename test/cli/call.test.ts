@@ -1,6 +1,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { defineMachine, issueCredential } from "../../mod.ts";
+import * as v from "valibot";
+import { command, defineMachine, issueCredential, query } from "../../mod.ts";
 import { kv as builtInKv } from "../../src/entry/kv.ts";
 import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import notes from "../compat/notes-machine.ts";
@@ -18,14 +19,32 @@ const call = (...args: string[]) => callAs("admin", ...args);
 
 onPacedClock(test);
 
+const desk = defineMachine({
+  name: "desk",
+  version: 1,
+  init: () => ({}),
+  commands: { settle: command(v.undefined(), () => "settled", { allow: "server" }) },
+  queries: { mine: query(v.undefined(), () => "yours", { allow: (_state, _input, ctx) => ctx.subject === "bob" }) },
+});
+
 test.before(async () => {
-  [url] = await oneNode({ secret, machines: [...builtInMachines, notes] });
+  [url] = await oneNode({ secret, machines: [...builtInMachines, notes, desk] });
 });
 
 test("runs the commands and queries of a machine that it has never seen", async () => {
   assert.equal(await call("notes.add", '"milk"'), { code: 0, out: "1", err: "" });
   assert.equal(await call("notes.all"), { code: 0, out: '[\n  "milk"\n]', err: "" });
   assert.is((await call("notes.all", "--json", "--local")).out, '["milk"]');
+});
+
+test("a caller whom allow does not admit is refused", async () => {
+  assert.is((await call("desk.settle")).out, '"settled"');
+  const denied = await callAs("notes:read:*", "desk.mine");
+  for (const name of ["desk.settle", "desk.mine"]) {
+    const { code, err } = await callAs("desk:write:*", name);
+    assert.is(code, denied.code);
+    assert.match(err, /only the server may|does not let this user/);
+  }
 });
 
 test("carries values that JSON lacks, and prints nothing for no result", async () => {

@@ -2,6 +2,7 @@
  * What a node knows of a caller once `Security` has verified its credential (docs/operations/security.md).
  * @module
  */
+import type { CallerIdentity } from "../protocol/allow.ts";
 import { UNKNOWN_SUBJECT } from "../protocol/subject.ts";
 import { quoted, type Right } from "./rights.ts";
 
@@ -26,6 +27,12 @@ export function subjectOf(principal: Principal | undefined): string | undefined 
   const { subject, rights } = principal;
   if (subject === APP_SUBJECT && rights.includes("admin")) return undefined;
   return subject === NODE_SUBJECT && rights.includes("admin") ? UNKNOWN_SUBJECT : subject;
+}
+
+/** Who makes a call that does not pass `subject`. Without a credential, a caller that a node admits has every right. */
+export function identityOf(principal: Principal | undefined): CallerIdentity {
+  const subject = subjectOf(principal);
+  return { subject, isServer: subject !== UNKNOWN_SUBJECT && (principal?.rights.includes("admin") ?? true) };
 }
 
 /** A credential must fit into the bytes that a connection may send before its handshake ends. */

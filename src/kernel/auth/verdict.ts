@@ -2,17 +2,22 @@
  * Decides whether a caller may make a call. Connections and HTTP requests share this rule.
  *
  * A call needs the rights of every version that may execute it. A version that the node holds back cannot, so its
- * `names` do not count. When the hold ends, the node closes the connections that have made such calls, so that they are
+ * `names` and `allow` do not count. When the hold ends, the node closes the connections that have made such calls, so that they are
  * checked again. It offers the version only when such HTTP requests have ended.
  * @module
  */
 import type { CallAccess, HeldVersions } from "../protocol/access.ts";
+import { type CallerIdentity, EXCLUSION_TEXTS } from "../protocol/allow.ts";
+import { NOT_ALLOWED_PREFIX } from "../protocol/calls.ts";
+import { ViewstampError } from "../protocol/errors.ts";
+import type { MachineIntake } from "../protocol/machine.ts";
+import { UNKNOWN_SUBJECT } from "../protocol/subject.ts";
 import type { Principal } from "./credentials.ts";
 import { forbiddenText, invalidInputText, missingRight, unknownCallText } from "./rights.ts";
 
 export type Verdict =
   | { readonly type: "allowed" }
-  /** The call must not reach a later version of the machine, whose rights the caller lacks. */
+  /** The call must not reach a later version of the machine, which does not admit the caller. */
   | { readonly type: "whileHeld"; readonly machine: string; readonly version: number }
   | { readonly type: "refused"; readonly code: "FORBIDDEN" | "INVALID" | "BUSY"; readonly text: string };
 
@@ -21,9 +26,42 @@ const ALLOWED: Verdict = { type: "allowed" };
 const CANNOT_TELL: Verdict = {
   type: "refused",
   code: "BUSY",
-  text: "this node is not a member yet, and cannot tell which version's rights the call needs: try again, or ask another node",
+  text: "this node is not a member yet, and cannot tell which version's rules apply to the call: try again, or ask another node",
 };
 
+const NOT_FORWARDED: Verdict = {
+  type: "refused",
+  code: "BUSY",
+  text: "the node that forwarded this call is too far behind to say whose it is: try again, or ask another node",
+};
+
+/** The verdict by the call's `allow`. Unlike rights, that also applies to an admin, and on a node without a secret. */
+export function verdictByAllow(
+  machine: Pick<MachineIntake, "exclusions">,
+  body: Uint8Array,
+  caller: CallerIdentity,
+  held: HeldVersions,
+): Verdict {
+  let verdict = ALLOWED;
+  for (const { machine: name, version, isRunning, audience } of machine.exclusions(body, caller)) {
+    if (caller.subject === UNKNOWN_SUBJECT) return NOT_FORWARDED;
+    const limit = isRunning ? version : held.limitOf(name);
+    if (limit === undefined) return CANNOT_TELL;
+    if (limit >= version)
+      return { type: "refused", code: "FORBIDDEN", text: NOT_ALLOWED_PREFIX + EXCLUSION_TEXTS[audience] };
+    verdict = { type: "whileHeld", machine: name, version: limit };
+  }
+  return verdict;
+}
+
+/** The error with which a node's own interfaces report a refusal. */
+export function errorOfVerdict({ code, text }: Verdict & { readonly type: "refused" }): ViewstampError {
+  if (text.startsWith(NOT_ALLOWED_PREFIX))
+    return new ViewstampError("NotAllowed", text.slice(NOT_ALLOWED_PREFIX.length));
+  return new ViewstampError(code === "INVALID" ? "InvalidInput" : code === "BUSY" ? "Busy" : "Forbidden", text);
+}
+
+/** The verdict by the caller's rights. */
 export function verdictOn({ subject, rights }: Principal, access: CallAccess, held: HeldVersions): Verdict {
   let missing = missingRight(rights, access.needs);
   if (missing === undefined) return ALLOWED;

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { NOT_ALLOWED_PREFIX } from "../protocol/calls.ts";
 import type { RefusalCode } from "../protocol/client-messages.ts";
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
 import type { ClientService } from "./service.ts";
@@ -144,6 +145,8 @@ export function overloadedError(maxOutstanding: number): ViewstampError {
 
 /** The cluster refused a call, and `text` says why. */
 export function refusedError(code: ErrorCode, what: string, text: string, outcomeUnknown = false): ViewstampError {
+  if (code === "Forbidden" && text.startsWith(NOT_ALLOWED_PREFIX))
+    return refusedError("NotAllowed", what, text.slice(NOT_ALLOWED_PREFIX.length), outcomeUnknown);
   const outcome = outcomeUnknown ? "; it may still be done, because an earlier attempt had no answer" : "";
   return new ViewstampError(code, `${what} was refused: ${text}${outcome}`, { outcomeUnknown });
 }

@@ -34,6 +34,7 @@ const IS_TRANSIENT: Readonly<Record<ErrorCode, boolean>> = {
   JobOutOfRoom: false,
   LockLost: false,
   MachineFailed: false,
+  NotAllowed: false,
   OptionsDisagree: false,
   QuotaExceeded: false,
   SessionExpired: false,

@@ -19,11 +19,15 @@ export interface QueryRequest {
   readonly onTimeRead: (() => void) | undefined;
 }
 
+export type Reached = Omit<Call, "input">;
+
 /** The methods of `ReplicatedMachine` that reach handlers. A call is `undefined` if its bytes could not be decoded. */
 export interface Executor {
   apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied;
   query(call: Call | undefined, request: QueryRequest): Uint8Array;
   access(kind: CallKind, call: Call | undefined): CallAccess;
+  /** The calls of machines that this call runs, or whose powers it uses. */
+  reaches(call: Call | undefined): readonly Reached[];
   refusal(call: Call | undefined): string | undefined;
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
   tick(context: EntryContext, tick: Tick): readonly Notice[];

@@ -26,7 +26,8 @@ export interface Call {
 }
 
 /** Why a call failed, other than by the machine's own refusal. */
-export type CallFailure = "MachineFailed" | "UnknownCommand" | "InvalidInput" | "WrongMachine" | "CalendarNotReady";
+export type CallFailure =
+  "MachineFailed" | "UnknownCommand" | "InvalidInput" | "WrongMachine" | "CalendarNotReady" | "NotAllowed";
 
 /** What a machine answers. */
 export type CallReply =
@@ -50,6 +51,12 @@ const failures: readonly CallFailure[] = ["MachineFailed", "UnknownCommand", "In
 
 /** `CalendarNotReady` travels as `WrongMachine` with this prefix before its text. Stored results pin those bytes. */
 const CALENDAR_PREFIX = "CalendarNotReady: ";
+
+/**
+ * `NotAllowed` begins its text with this, because clients accept only the codes that they know. In a reply it travels as
+ * a machine's refusal whose data is that text, and from a node as `FORBIDDEN`.
+ */
+export const NOT_ALLOWED_PREFIX = "NotAllowed: ";
 
 /**
  * The version is left out where it is 1.
@@ -117,6 +124,7 @@ export function encodeReply(reply: CallReply, maxHoles: number = MAX_HOLES): Uin
     case "failed":
       if (reply.code === "CalendarNotReady")
         return encodeReply({ ...reply, code: "WrongMachine", text: CALENDAR_PREFIX + reply.text });
+      if (reply.code === "NotAllowed") return encodeValue([REFUSED, reply.code, NOT_ALLOWED_PREFIX + reply.text]);
       return encodeValue([FAILED, failures.indexOf(reply.code), reply.text]);
   }
 }
@@ -140,6 +148,8 @@ export function decodeReply(bytes: Uint8Array): CallReply {
   if (list[0] === OK && list.length === 2) return { type: "ok", value: list[1] };
   const [type, first, second] = list;
   if (type === REFUSED && list.length === 3 && typeof first === "string") {
+    if (first === "NotAllowed" && typeof second === "string" && second.startsWith(NOT_ALLOWED_PREFIX))
+      return { type: "failed", code: first, text: second.slice(NOT_ALLOWED_PREFIX.length) };
     return { type: "refused", code: first, data: second };
   }
   const isFailed = type === FAILED && list.length === 3 && typeof first === "number";

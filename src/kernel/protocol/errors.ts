@@ -86,6 +86,8 @@ export type ErrorCode =
   | "Unauthorized"
   /** The credential lacks a right; the message names it. */
   | "Forbidden"
+  /** The `allow` of the command or query does not admit the caller. Nothing was changed. */
+  | "NotAllowed"
   /** The client or replica has been closed. */
   | "Closed"
   /** A membership change was refused. */

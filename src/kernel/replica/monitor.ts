@@ -67,6 +67,7 @@ export interface HttpNode {
   /** Takes a connection as if the listener had accepted it. */
   accept(connection: Connection): ConnectionHandler;
   readonly access: MachineIntake["access"];
+  readonly exclusions: MachineIntake["exclusions"];
   heldVersions(): HeldVersions;
   /** Counts a request against `maxClients`, until the returned function is called. */
   admitRequest(): (() => void) | Rejection;

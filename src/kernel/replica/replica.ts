@@ -115,6 +115,7 @@ export class ReplicaDriver implements RunOwner {
       clusterInfo: () => this.run.clusterInfo(),
       accept: (connection) => this.run.accept(connection),
       access: (kind, body) => this.run.machine.access(kind, body),
+      exclusions: (body, caller) => this.run.machine.exclusions(body, caller),
       heldVersions: () => this.run.heldVersions,
       admitRequest: () => this.run.admitRequest(),
     };

@@ -8,7 +8,7 @@ import * as v from "valibot";
 import type { CallKind } from "../../kernel/machine/access.ts";
 import { exceptionOf } from "../../kernel/machine/exception.ts";
 import { issueText, parseInput, replicatedIssueText } from "../../kernel/machine/input.ts";
-import type { Executor, QueryRequest } from "../../kernel/machine/interceptor.ts";
+import type { Executor, QueryRequest, Reached } from "../../kernel/machine/interceptor.ts";
 import type { Carrier, Participant, Participants } from "../../kernel/machine/participants.ts";
 import { FAILED, NO_DATE } from "../../kernel/machine/runner/calls.ts";
 import type { CallAccess, Need } from "../../kernel/protocol/access.ts";
@@ -145,6 +145,18 @@ export class CommitExecutor implements Executor {
     const parsed = parseInput(commitSchema, call.input);
     // An invalid commit changes nothing, and its schema is no secret.
     return "issue" in parsed ? { needs: [], grows: false } : accessOf(parsed.value as CommitInput);
+  }
+
+  /** A user's machine may have borrowed the command that carries a part of the commit. */
+  reaches(call: Call | undefined): readonly Reached[] {
+    if (isJobCall(call)) return this.#inner.reaches(commandIn(call));
+    if (!isCommit(call)) return this.#inner.reaches(call);
+    const { holding, checks, writes, jobs, outcome } = Object(call.input);
+    return [
+      ...(holding?.length > 0 ? [LOCK_CARRIER] : []),
+      ...(checks?.length > 0 || writes?.length > 0 ? [KV_CARRIER] : []),
+      ...(jobs?.length > 0 || outcome !== undefined ? [JOB_CARRIER] : []),
+    ].map(({ machine, command }) => ({ machine, name: command, version: 1 }));
   }
 
   /**

@@ -22,6 +22,7 @@ export const STATUSES: Readonly<Record<ErrorCode | HttpCode, number>> = {
   InvalidInput: 400,
   Unauthorized: 401,
   Forbidden: 403,
+  NotAllowed: 403,
   NotFound: 404,
   LockLost: 404,
   UnknownCommand: 404,

@@ -6,7 +6,13 @@
 
 import * as v from "valibot";
 import type { CallKind } from "../../kernel/machine/access.ts";
-import { type Executor, type QueryRequest, type Running, tryDecodeCall } from "../../kernel/machine/interceptor.ts";
+import {
+  type Executor,
+  type QueryRequest,
+  type Reached,
+  type Running,
+  tryDecodeCall,
+} from "../../kernel/machine/interceptor.ts";
 import type { CallAccess } from "../../kernel/protocol/access.ts";
 import { type Call, encodeNotice, encodeReply } from "../../kernel/protocol/calls.ts";
 import type { Applied, EntryContext, Notice, Tick } from "../../kernel/protocol/machine.ts";
@@ -51,6 +57,13 @@ export class Gateway implements Executor {
     if (call?.machine !== SYSTEM_MACHINE || isCommit(call) || isJobCall(call)) return this.#inner.access(kind, call);
     const command = this.#commandIn(call);
     return { needs: ["admin"], ...(command === undefined ? { grows: false } : this.#growthOf(command)) };
+  }
+
+  reaches(call: Call | undefined): readonly Reached[] {
+    if (!isGatewayCall(call)) return this.#inner.reaches(call);
+    const { type, body } = Object(call.input);
+    if (type === "acquire") return [{ machine: "locks", name: "acquire", version: 1 }];
+    return body instanceof Uint8Array ? this.#inner.reaches(tryDecodeCall(body)) : [];
   }
 
   refusal(call: Call | undefined): string | undefined {

@@ -39,7 +39,7 @@ test("the simulator passes the subject, and records it with the call", async () 
     rounds: 10,
     async workload({ client, random }) {
       const subject = random.pick(["ada", "bob", undefined]);
-      assert.is(await client[random.pick(["who", "whose"])](0, { subject }), subject);
+      assert.is(await client[random.pick(["who", "whose"])](0, subject && { subject }), subject);
     },
     check: ({ calls }) => calls.every(({ outcome, reply, subject }) => outcome !== "done" || reply === subject),
   });

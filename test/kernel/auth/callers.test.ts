@@ -48,13 +48,14 @@ const desk = defineMachine({
 
 const codeOf = (call: Promise<unknown>) => call.then(String, ({ code }) => code);
 
-test("logging a context does not read its subject, and hooks have none, at either level", () => {
+test("before level 9, logging a command's context does not read its subject, and hooks have none", () => {
   for (const level of [7, 8]) {
     const host = hostAt(desk, level);
     const run = (name: string) =>
       decodeReply(host.machine.apply(bodyOf(name, 0), "1.1", { ...host.context(), subject: "grace" }).reply);
     assert.not.match(run("desk.log").value, "grace");
-    assert.not.match(decodeReply(host.machine.query(bodyOf("desk.show", 0), 0, { subject: "grace" })).value, "grace");
+    const shown = decodeReply(host.machine.query(bodyOf("desk.show", 0), 0, { subject: "grace" })).value;
+    assert.is(shown.includes("grace"), level === 8);
     run("desk.wake");
     assert.is(run("desk.who").code, level === 7 ? "WrongMachine" : undefined);
     host.tick();
@@ -89,7 +90,10 @@ realTest("no bytes that a client sends give it another subject", async () => {
         name === "desk.whose" ? { body } : { type: "call", subject: "ada", body },
       );
       const prefixed = Uint8Array.from([...subjectPrefix("ada"), ...body]);
-      for (const forged of [wrapCall("ada", body), wrapCall(undefined, body), wrapCall("", body), prefixed, gateway]) {
+      const wrapped = ["ada", undefined, null, ""].flatMap((subject) =>
+        [false, true].map((isServer) => wrapCall({ subject, isServer }, body)),
+      );
+      for (const forged of [...wrapped, prefixed, gateway]) {
         assert.is(outcome(await send(forged)), "FORBIDDEN");
         assert.is(outcome(await eve.ask({ type: "query", consistency: "local", body: forged })), "FORBIDDEN");
         assert.is(outcome(await eve.ask({ type: "subscribe", known: "", body: forged })), "FORBIDDEN");
@@ -117,10 +121,10 @@ realTest("no bytes that a client sends give it another subject", async () => {
 test("a subject that is no name is refused, and nothing is sent", async () => {
   await using app = await openTest({ machines: [desk] });
   const edge = edgeClient({ cluster: "http://a", fetch: assert.unreachable }).machine("desk");
-  for (const subject of ["", null, 7, "x".repeat(257), "\ud800"]) {
+  for (const subject of ["", undefined, 7, "x".repeat(257), "\ud800"]) {
     for (const call of [app.machines.desk.who, app.machines.desk.whose, edge.who])
       assert.is(await codeOf(call(0, { subject })), "InvalidOptions");
-    assert.throws(() => app.machines.desk.whose.live(0, { subject }), /subject must be/);
+    assert.throws(() => app.machines.desk.whose.live(0, { subject }), /subject (must be|is undefined)/);
   }
 });
 
@@ -142,7 +146,7 @@ test("the subject is part of an idempotent request", async () => {
   for (let time = 0; time < 2; time++) assert.is(await api.ok(`${route}?subject=ada`, keyed("k", 0)), "ada");
   for (const search of ["?subject=bob", ""])
     assert.is(await api.outcome(route + search, keyed("k", 0)), "422 IdempotencyKeyReused");
-  assert.is(await api.outcome(`${route}?subject=`, { body: 0 }), "400 InvalidInput");
+  assert.is(await api.outcome(`${route}?subject=`, { body: 0 }), "403 NotAllowed");
 });
 
 test("the first call after a single node's start waits for the switch that is under way", async () => {

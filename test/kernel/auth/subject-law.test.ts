@@ -69,6 +69,8 @@ function expected({ caller, name, subject }) {
   return name === "crash" || name === "peek" ? { code: "MachineFailed" } : { value: subject ?? caller.seen };
 }
 
+const by = (subject?: string) => (subject === undefined ? {} : { subject });
+
 async function waysOf(cluster: WebCluster, { subject: own, rights }, queue: string) {
   const presented = own && (await credential(own, rights));
   const client = await cluster.connect(book, presented);
@@ -84,18 +86,18 @@ async function waysOf(cluster: WebCluster, { subject: own, rights }, queue: stri
   jobs.work(
     queue,
     (job) =>
-      job.call("it", client[job.data.name], job.data.id, { subject: job.data.subject }).then(
+      job.call("it", client[job.data.name], job.data.id, by(job.data.subject)).then(
         (value) => ({ value }),
         ({ code, message }) => ({ code, message }),
       ),
     { concurrency: 8, onError() {} },
   );
   return {
-    client: ({ name, id, subject }) => client[name](id, { subject }),
-    local: ({ name, id, subject }) => client[name](id, { subject, consistency: "local" }),
-    edge: ({ name, id, subject }) => edge[name](id, { subject }),
+    client: ({ name, id, subject }) => client[name](id, by(subject)),
+    local: ({ name, id, subject }) => client[name](id, { ...by(subject), consistency: "local" }),
+    edge: ({ name, id, subject }) => edge[name](id, by(subject)),
     async live({ name, id, subject }) {
-      for await (const value of client[name].live(id, { subject })) return value;
+      for await (const value of client[name].live(id, by(subject))) return value;
     },
     async http({ name, id, subject, node }) {
       const search = subject === undefined ? "" : `?subject=${encodeURIComponent(subject)}`;

@@ -26,13 +26,22 @@ export class EventFeed {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** The next event after a version, or a snapshot. The reader must `leave` it. */
-  join(reader: EventHolder, core: ClientCore, prefix: string, after: number | undefined): SharedEvent {
-    const key = `${after} ${prefix}`;
+  /**
+   * The next event after a version, or a snapshot. The reader must `leave` it. `asServer` has the options that make a
+   * read the server's, if the reader needs those.
+   */
+  join(
+    reader: EventHolder,
+    core: ClientCore,
+    prefix: string,
+    after: number | undefined,
+    asServer?: object,
+  ): SharedEvent {
+    const key = `${asServer !== undefined} ${after} ${prefix}`;
     const forget = (): void => void (this.#pending.get(key) === event && this.#pending.delete(key));
     const event: SharedEvent =
       this.#pending.get(key) ??
-      new SharedEvent(core, this.memory, { prefix, after, timeoutMs: this.#timeoutMs }, forget);
+      new SharedEvent(core, this.memory, { prefix, after, timeoutMs: this.#timeoutMs }, forget, asServer);
     // A snapshot is not shared, because one that has begun may lack a write that the new reader has seen.
     if (after !== undefined) this.#pending.set(key, event);
     event.readers.add(reader);
@@ -59,10 +68,12 @@ export class SharedEvent implements EventHolder {
     memory: EventMemory,
     options: { readonly prefix: string; readonly after: number | undefined; readonly timeoutMs: number },
     forget: () => void,
+    asServer: object | undefined,
   ) {
     this.#memory = memory;
     this.#forget = forget;
-    const pull: ClientCore["pull"] = (...call) => this.#pullWithinMemory(core, call);
+    const pull: ClientCore["pull"] = (machine, query, input, own) =>
+      this.#pullWithinMemory(core, [machine, query, input, { ...own, ...asServer }]);
     const onProgress = (version: number): void => {
       this.progress = version;
     };

@@ -4,11 +4,13 @@
  */
 
 import { COMMENT } from "../../../kernel/client/http/events.ts";
+import { THE_SERVER } from "../../../kernel/protocol/allow.ts";
 import type { HttpReply } from "../../../kernel/protocol/http.ts";
 import type { ApiCaller } from "./caller.ts";
 import type { SharedEvent } from "./event-feed.ts";
 import type { EventHolder } from "./event-memory.ts";
 import { EventStream, streamReply } from "./event-stream.ts";
+import { forwarding } from "./forwarding.ts";
 import { checkKeyLength, kvCall } from "./keys.ts";
 import { parametersOf, wholeNumber } from "./request.ts";
 import { stoppingError } from "./upstream.ts";
@@ -64,7 +66,9 @@ class KeyStream extends EventStream implements EventHolder {
 
   async #read(): Promise<SharedEvent> {
     const { upstream, node } = this.caller;
-    const event = upstream.events.join(this, upstream.core, this.#prefix, this.#after);
+    // Streams share their reads, which therefore have no subject.
+    const asServer = this.caller.identity.isServer ? forwarding(node, "kv", THE_SERVER) : undefined;
+    const event = upstream.events.join(this, upstream.core, this.#prefix, this.#after, asServer);
     this.#event = event;
     this.#progressAt = undefined;
     this.#after = await event.ready.finally(() => {

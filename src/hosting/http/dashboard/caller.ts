@@ -4,13 +4,14 @@
  * @module
  */
 
-import type { Principal } from "../../../kernel/auth/credentials.ts";
+import { identityOf, type Principal } from "../../../kernel/auth/credentials.ts";
 import { forbiddenText, missingRight, type Right, readScope } from "../../../kernel/auth/rights.ts";
+import { errorOfVerdict, verdictByAllow } from "../../../kernel/auth/verdict.ts";
 import type { ClientCore } from "../../../kernel/client/contract.ts";
 import { startCore } from "../../../kernel/client/core.ts";
 import type { CalledMachine } from "../../../kernel/client/service.ts";
 import { outcomeOf } from "../../../kernel/client/session/outcome.ts";
-import type { Need } from "../../../kernel/protocol/access.ts";
+import { type Need, NOTHING_HELD } from "../../../kernel/protocol/access.ts";
 import { encodeCall } from "../../../kernel/protocol/calls.ts";
 import type { Deadline } from "../../../kernel/protocol/deadline.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
@@ -127,7 +128,11 @@ export class Caller {
     // A long scan must leave the event loop to replication between its pages.
     await new Promise<void>((resume) => node.environment.afterIteration(resume));
     const scope = principal && readScope(principal.rights);
-    const answer = await node.local.query(encodeCall(machine, name, input, version), scope);
+    const body = encodeCall(machine, name, input, version);
+    // A user's machine may have the name of a built-in one. This read does not prolong a hold, so it ignores holds.
+    const verdict = verdictByAllow(node, body, identityOf(principal), NOTHING_HELD);
+    if (verdict.type === "refused") throw errorOfVerdict(verdict);
+    const answer = await node.local.query(body, scope);
     if (answer?.type === "answer")
       return outcomeOf(`${machine}.${name}`, answer.body, false, undefined, CLIENT_SERVICES) as Result;
     throw answer?.type === "declined" ? new ViewstampError("Busy", answer.text) : notRunning();

@@ -9,14 +9,7 @@ import { encodeValue } from "../../protocol/codec/values.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import { holdTexts } from "../../protocol/hold-text.ts";
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
-import {
-  hasFeature,
-  newestOfBoth,
-  SYSTEM_MACHINE,
-  sameVersions,
-  versionOf,
-  versionsOf,
-} from "../../protocol/machine-versions.ts";
+import { newestOfBoth, SYSTEM_MACHINE, sameVersions, versionOf, versionsOf } from "../../protocol/machine-versions.ts";
 import { DEFAULT_HOLD_MS } from "../../protocol/options.ts";
 import { ROLLBACK_FLOOR } from "../../protocol/release.ts";
 import type { RecordedResult } from "../../protocol/results.ts";
@@ -176,17 +169,18 @@ export class UpgradeHold implements HeldVersions {
       const version = versionOf(permitted, name);
       return version < newest && at < until ? { name, version, newest, until } : [];
     });
-    return this.#withIndexesHeld(limits);
+    return this.#withLevelsAwaited(limits);
   }
 
-  /** A version with indexes needs a feature level. It waits for that level, so that it does not end the hold early. */
-  #withIndexesHeld(limits: Limit[]): Limit[] {
+  /** A version that needs a held feature level waits for that level, so that it does not end the hold early. */
+  #withLevelsAwaited(limits: Limit[]): Limit[] {
     const level = limits.find(({ name }) => name === SYSTEM_MACHINE);
-    if (level === undefined || hasFeature([level], "indexes")) return limits;
-    const { indexedVersions, supported } = this.#node.state.machine;
+    if (level === undefined) return limits;
+    const { levelledVersions, supported } = this.#node.state.machine;
+    const waiting = levelledVersions.filter((one) => one.level > level.version);
     return this.#newest.flatMap(({ name, version: newest }) => {
       const own = limits.find((one) => one.name === name);
-      const first = versionOf(indexedVersions, name);
+      const first = versionOf(waiting, name);
       if (first <= versionOf(this.#binding, name)) return own ?? [];
       const version = own?.version ?? versionsOf(supported, name).findLast((one) => one < first) ?? 0;
       return { name, version, newest, until: Math.max(level.until, own?.until ?? level.until) };

@@ -99,5 +99,7 @@ export function isOver(error: unknown): boolean {
 
 /** Whether the cluster refused the call because of the credential or the quota. Retrying at once does not help. */
 export function isDenied(error: unknown): boolean {
-  return error instanceof ViewstampError && ["Unauthorized", "Forbidden", "QuotaExceeded"].includes(error.code);
+  return (
+    error instanceof ViewstampError && ["Unauthorized", "Forbidden", "NotAllowed", "QuotaExceeded"].includes(error.code)
+  );
 }

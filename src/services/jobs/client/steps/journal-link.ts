@@ -191,7 +191,7 @@ export class JournalLink {
         // Only a child can be refused for a reason of its own, such as a missing right.
         if (
           records[0]?.job === undefined ||
-          !hasCode(error, "Forbidden", "InvalidInput", "QuotaExceeded", "WrongMachine")
+          !hasCode(error, "Forbidden", "NotAllowed", "InvalidInput", "QuotaExceeded", "WrongMachine")
         ) {
           this.#attempt.giveUp(error as Error);
           break;
