@@ -74,7 +74,7 @@ export async function askWithRelay(
 }
 
 function notAsked(url: string): StatusAnswer {
-  const text = `not asked, because ${url} has no TLS (list it in --cluster to ask it anyway)`;
+  const text = `not asked, because ${url} has no TLS (list it in --cluster to ask it anyway, which sends any credential in clear text)`;
   return { url, status: undefined, error: new ViewstampError("InvalidOptions", text) };
 }
 

@@ -154,6 +154,6 @@ export function refusedError(code: ErrorCode, what: string, text: string, outcom
 /** The error for a body that is too large, if it is. */
 export function sizeError(what: string, body: Uint8Array, maxBytes: number): ViewstampError | undefined {
   if (body.length <= maxBytes) return undefined;
-  const message = `${what} is ${body.length} bytes when encoded, and the limit is ${maxBytes}; send less, or raise maxBodyBytes on all nodes`;
+  const message = `${what} is ${body.length} bytes when encoded, and the limit is ${maxBytes}; send less in each call`;
   return new ViewstampError("InvalidInput", message, { data: { bytes: body.length, most: maxBytes } });
 }

@@ -248,7 +248,7 @@ function optionTable(): typeof CORE_OPTIONS {
     maxBodyBytes: {
       default: 256 * KIB,
       range: [KIB, MAX_FRAME_BYTES / 2],
-      help: "the largest command, query or reply; must match on all nodes",
+      help: "the largest command, query or reply; must match on all nodes, and never change",
     },
     maxInvokeBytes: {
       default: 256 * KIB,

@@ -214,6 +214,6 @@ function refusalOf(suspect: Suspect | undefined, streak: readonly Suspect[], now
   if (!isAlwaysSlow && reports.reduce((sum, { strikes }) => sum + strikes, 0) < MAX_STRIKES) return undefined;
   const text =
     `the query is too slow: it took ${slowestMs(blamed)} ms and caused a view change, ` +
-    `so it is refused with ${isAlwaysSlow ? "every" : "this"} input for up to ten minutes; make it faster, or raise suspectMs`;
+    `so it is refused with ${isAlwaysSlow ? "every" : "this"} input for up to ten minutes; make it faster, or raise suspectMs on all nodes (above 1000, raise the clients' sessionTtlMs first)`;
   return encodeReply({ type: "failed", code: "MachineFailed", text });
 }

@@ -118,7 +118,7 @@ export class UpgradeHold implements HeldVersions {
   get outages(): string[] {
     return this.#limits.flatMap(({ name, version }) =>
       version > 0 && version < versionOf(this.#node.options.callVersions ?? [], name)
-        ? `every call of the new build to machine "${name}" fails with WrongMachine until the switch, because its new version has a migrate or changes every call. If version ${version} may execute them, define client.lowestVersion; otherwise set upgradeAfterMs (--upgrade-after) to 0`
+        ? `every call of the new build to machine "${name}" fails with WrongMachine until the switch, because its new version has a migrate or changes every call. If version ${version} may execute them, define client.lowestVersion; otherwise set upgradeAfterMs (--upgrade-after) to 0, after which you cannot roll back`
         : [],
     );
   }
