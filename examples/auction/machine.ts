@@ -16,7 +16,6 @@ function refuse(code: string): never {
   throw new MachineError(code);
 }
 
-const userOf = (ctx: { subject?: string | undefined }) => ctx.subject ?? refuse("SIGN_IN");
 const coinsOf = (wallets: Wallets, user: string) => wallets.get(user) ?? 100;
 const pay = (wallets: Wallets, user: string, by: number) => wallets.set(user, coinsOf(wallets, user) + by);
 
@@ -27,33 +26,48 @@ export const auction = defineMachine({
   init: () => ({ wallets: new Table<string, number>(), lots: new Table<number, Lot>() }),
   indexes: { lots: { byStage, byLeader } },
   commands: {
-    list: command(listing, ({ lots }, { title, seconds }, ctx) => {
-      const closesAt = dateOf(ctx) + 1000 * seconds;
-      lots.set(lots.size + 1, { title, seller: userOf(ctx), closesAt, stage: "open", price: 0 });
-      return lots.size;
-    }),
-    bid: command(bidding, ({ lots, wallets }, { id, price }, ctx) => {
-      const [user, lot] = [userOf(ctx), lots.get(id) ?? refuse("NO_SUCH_LOT")];
-      if (lot.stage !== "open" || lot.closesAt <= dateOf(ctx)) refuse("CLOSED");
-      if (price <= lot.price) refuse("TOO_LOW");
-      if (lot.leader !== undefined) pay(wallets, lot.leader, lot.price);
-      pay(wallets, user, -price);
-      if (coinsOf(wallets, user) < 0) refuse("TOO_FEW_COINS"); // this undoes both payments
-      lots.set(id, { ...lot, price, leader: user });
-    }),
-    settle: command(v.number(), ({ lots }, id, ctx) => {
-      if (ctx.subject !== undefined) refuse("NOT_FOR_USERS");
-      const lot = lots.get(id);
-      if (lot?.stage === "sold") lots.set(id, { ...lot, stage: "over" });
-    }),
+    list: command(
+      listing,
+      ({ lots }, { title, seconds }, ctx) => {
+        const closesAt = dateOf(ctx) + 1000 * seconds;
+        lots.set(lots.size + 1, { title, seller: ctx.subject, closesAt, stage: "open", price: 0 });
+        return lots.size;
+      },
+      { allow: "user" },
+    ),
+    bid: command(
+      bidding,
+      ({ lots, wallets }, { id, price }, ctx) => {
+        const [user, lot] = [ctx.subject, lots.get(id) ?? refuse("NO_SUCH_LOT")];
+        if (lot.stage !== "open" || lot.closesAt <= dateOf(ctx)) refuse("CLOSED");
+        if (price <= lot.price) refuse("TOO_LOW");
+        if (lot.leader !== undefined) pay(wallets, lot.leader, lot.price);
+        pay(wallets, user, -price);
+        if (coinsOf(wallets, user) < 0) refuse("TOO_FEW_COINS"); // this undoes both payments
+        lots.set(id, { ...lot, price, leader: user });
+      },
+      { allow: "user" },
+    ),
+    settle: command(
+      v.number(),
+      ({ lots }, id) => {
+        const lot = lots.get(id);
+        if (lot?.stage === "sold") lots.set(id, { ...lot, stage: "over" });
+      },
+      { allow: "server" },
+    ),
   },
   queries: {
-    lots: query(v.undefined(), ({ lots }) => firstOf(lots.reversed())),
-    mine: query(v.undefined(), ({ lots, wallets }, _input, ctx) => {
-      const led = lots.by(byLeader, [userOf(ctx)], { reverse: true });
-      return { coins: coinsOf(wallets, userOf(ctx)), lots: firstOf(led) };
-    }),
-    sold: query(v.undefined(), ({ lots }) => firstOf(lots.by(byStage, ["sold"]))),
+    lots: query(v.undefined(), ({ lots }) => firstOf(lots.reversed()), { allow: "anyone" }),
+    mine: query(
+      v.undefined(),
+      ({ lots, wallets }, _input, ctx) => {
+        const led = lots.by(byLeader, [ctx.subject], { reverse: true });
+        return { coins: coinsOf(wallets, ctx.subject), lots: firstOf(led) };
+      },
+      { allow: "user" },
+    ),
+    sold: query(v.undefined(), ({ lots }) => firstOf(lots.by(byStage, ["sold"])), { allow: "server" }),
   },
   calendarDeadline: ({ lots }) => lots.by(byStage, ["open"]).next().value?.[1].closesAt,
   tick({ lots, wallets }, ctx) {

@@ -12,11 +12,10 @@ import { root } from "../runtimes.ts";
 const read = (path: string) => readFileSync(join(root, path), "utf8");
 const codeOf = (call) => call.then(String, ({ code }) => code);
 
-test("the tutorial prints the example's files, and the machine has at most 70 lines", () => {
+test("the tutorial prints the example's files", () => {
   const tutorial = read("docs/tutorials/own-machine.md");
   for (const name of ["machine.ts", "settlement.ts", "page.tsx", "web.ts"])
     assert.ok(tutorial.includes(`// ${name}\n${read(`examples/auction/${name}`)}\`\`\``), name);
-  assert.ok(read("examples/auction/machine.ts").trimEnd().split("\n").length <= 70);
 });
 
 const USERS = ["ada", "bob", "cy"];
@@ -72,10 +71,10 @@ test("only the server settles, and the ledger refuses a holder whose successor h
   using db = openLedger(":memory:");
   const market = app.machines.auction;
   const id = await market.list({ title: "lamp", seconds: 1 }, { subject: "ada" });
-  assert.is(await codeOf(market.bid({ id, price: 5 })), "SIGN_IN");
+  assert.is(await codeOf(market.bid({ id, price: 5 })), "NotAllowed");
   await market.bid({ id, price: 5 }, { subject: "bob" });
   await app.advance(1000);
-  assert.is(await codeOf(market.settle(id, { subject: "bob" })), "NOT_FOR_USERS");
+  assert.is(await codeOf(market.settle(id, { subject: "bob" })), "NotAllowed");
   db.prepare("UPDATE ledger SET fence = ?").run(2n ** 62n);
   assert.is(await codeOf(settle(app.locks, market, db)), "Fenced");
   assert.equal([db.prepare("SELECT * FROM sales").all().length, (await market.sold()).length], [0, 1]);

@@ -95,7 +95,8 @@ export const DESCRIPTIONS: Readonly<Record<string, string>> = {
     "409 with the machine's code and data, and refused: true. If the machine's client.errorOf turns it into another " +
     "error, that error is sent. A command runs in a session that ends with the command, so an ephemeral key is gone at " +
     "once, and locks/acquire, locks/acquireAll and viewstampJobs/work are refused. The handler gets the credential's " +
-    "subject as ctx.subject. A retry under the same Idempotency-Key must name the same subject. A fencing token in the " +
+    "subject as ctx.subject. A caller whom the call's allow does not admit gets 403 with the code NotAllowed. " +
+    "A retry under the same Idempotency-Key must name the same subject. A fencing token in the " +
     'input is a bigint, such as {"$bigint":"1048576"}.',
   batch:
     "The body may have up to 1 MiB. The calls run independently, under the request's credential. Once the replies have " +

@@ -437,7 +437,12 @@ function callPaths(): Json {
           parameter("path", "call", TEXT, "The name of the command or query."),
           parameter("query", "version", { ...WHOLE, minimum: 1 }, "The oldest machine version that may run the call."),
           ...retryParameters(),
-          parameter("query", "subject", TEXT, "The user for whom a caller with every right makes the call."),
+          parameter(
+            "query",
+            "subject",
+            TEXT,
+            "The user for whom a caller with every right makes the call. Empty for a visitor.",
+          ),
         ],
         requestBody: json(ANY_VALUE),
         ok: { ...json(ANY_VALUE), headers },
