@@ -6,6 +6,7 @@
 import { NOT_ALLOWED_PREFIX } from "../protocol/calls.ts";
 import type { RefusalCode } from "../protocol/client-messages.ts";
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
+import { MAX_SLOTS } from "./options.ts";
 import type { ClientService } from "./service.ts";
 
 /** The refusals that are never retried, and the errors that they become. */
@@ -139,7 +140,8 @@ export function sameError(error: ViewstampError, outcomeUnknown: boolean): Views
 }
 
 export function overloadedError(maxOutstanding: number): ViewstampError {
-  const message = `${maxOutstanding} calls of this client are in progress; wait for some to finish, or raise maxOutstanding`;
+  const raise = maxOutstanding < MAX_SLOTS ? ", or raise maxOutstanding" : "";
+  const message = `${maxOutstanding} calls of this client are in progress; wait for some to finish${raise}`;
   return new ViewstampError("Overloaded", message, { data: { maxOutstanding } });
 }
 

@@ -1,6 +1,6 @@
 // The page in Chromium says what is so: its filters, its age, its outcomes, large values, and what it keeps.
 import { json } from "node:stream/consumers";
-import type { Page, Request } from "playwright-core";
+import type { Page, Request, Route } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../../mod.ts";
@@ -320,6 +320,28 @@ inBrowser("Pause group begins with the list's group, and refuses a stray space",
   await page.keyboard.press("Enter");
   await said(page, "Paused the group acme.");
   assert.is((await jobs.queues())[0].pausedGroups, 1);
+});
+
+inBrowser("a change of all jobs does not go on as the next user", async () => {
+  const secret = generateSecret();
+  const cluster = await Cluster.ready(["a"], { ...CALM, secret, machines: [viewstampJobs] });
+  const credentialOf = (subject: string) => issueCredential({ secret, subject, rights: ["admin"] });
+  const jobs = await jobsOf(cluster, await credentialOf("ada"));
+  await jobs.add("q", 1);
+  const page = await open(pageUrl(cluster, "a"), "#jobs?queue=q&state=waiting");
+  await signIn(page, await credentialOf("ada"));
+  const parts: Route[] = [];
+  await page.route("**/api/act", (route) => void parts.push(route));
+  await press(page, "Cancel all…");
+  await press(page, "Cancel all waiting jobs");
+  const first = await until("the first part", () => parts[0]);
+  await page.getByText("Sign out").dispatchEvent("click");
+  await signIn(page, await credentialOf("bob"));
+  await first.fulfill({ json: { isChanged: true, changed: 7, next: "0:0:999999" } });
+  // The page would send the next part before it shows a job that is added later.
+  await jobs.add("q", 2);
+  await page.getByText("2 jobs on page 1").waitFor();
+  assert.is(parts.length, 1);
 });
 
 inBrowser("an expired credential empties the tab's storage, and Sign out then discards the draft", async () => {
