@@ -1,5 +1,4 @@
 // `--machine FILE` of serve and dev.
-import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
@@ -68,7 +67,7 @@ test("dev runs the machine from the start, also one with its own copy of viewsta
   await usesBoth(url);
 });
 
-test("dev takes the flag that its warning names after a handler was edited", async () => {
+test("dev takes the flag that its error names after a handler was edited", async () => {
   const url = await freeUrl();
   const data = join(folder, "edited");
   const dev = (...args: string[]) =>
@@ -78,26 +77,22 @@ test("dev takes the flag that its warning names after a handler was edited", asy
       what,
       node.waitFor((line) => line.event === what && String(line.text).includes(text)),
     );
-  const recordFile = join(data, "a", "served-result");
-  const record = () => (existsSync(recordFile) ? readFileSync(recordFile, "hex") : "");
 
   const first = dev(notesFile);
   await told(first, "active");
   await enlargeState(url);
   const client = await connect({ cluster: url, machine: notes, ...PATIENT_CLIENT });
   await client.add("first");
-  // The next record may be older than that reply, but not the one after it.
-  for (const records = new Set([record()]); records.size < 3; records.add(record())) await client.add("more");
   await client.close();
   first.signal("SIGKILL");
   await first.exited;
 
   const editedFile = join(root, "test/cli/edited-notes-machine.ts");
   const second = dev(editedFile);
-  const { text } = await told(second, "warning", "serves nothing");
-  second.signal("SIGKILL");
+  const { error } = await told(second, "stopped");
+  assert.is(error.code, "Diverged");
   await second.exited;
-  const [flag] = /--accept-results-through \d+/.exec(String(text))!;
+  const [flag] = /--accept-results-through \d+/.exec(error.text)!;
   await told(dev(editedFile, ...flag.split(" ")), "active");
 });
 

@@ -10,7 +10,6 @@ import * as v from "valibot";
 import { command, defineMachine, query, Table } from "../../mod.ts";
 import { cleanUp } from "../cli/support.ts";
 import { PATIENT_NODE } from "../harness/patient.ts";
-import { rejection } from "../harness/rejection.ts";
 import { closeAll, newDirectory, opened } from "../hosting/host/support.ts";
 import { filesIn, loadArchive, saveArchive, unpack } from "./archive.ts";
 
@@ -76,12 +75,6 @@ test("the indexes of a snapshot and of the log after it open whole, twice", asyn
     assert.equal(await app.machines.shop.ids("bySerial"), bySerials);
     assert.not(app.events.some(({ text = "" }) => text.includes("the replay")));
   }
-});
-
-test("the stored digests show an edit that affects only rows of the log", async () => {
-  const edited = (lot) => (lot.serial > 10 - LOTS ? bySerial(lot) : undefined);
-  const { message } = await rejection(shop(recorded(), { bySeller, bySerial: edited }), "MachineFailed");
-  assert.match(message, /^the index "shop.lots.bySerial" was stored by another function/);
 });
 
 test.run();

@@ -12,7 +12,8 @@ const ERROR_CODES = `
 export const RELEASED_LINKS: Record<string, readonly string[]> = {
   "docs/guides/application.md": ["reload", "external", "machinesUrl"],
   "docs/guides/workflows.md#continue-in-a-new-job": ["job.commit"],
-  "docs/operations/recovery.md": ["before-edit", "--force --machine"],
+  "docs/operations/recovery.md": ["--force"],
+  "docs/operations/recovery.md#a-command-stops-every-node": ["MachineError", "log index"],
   "docs/operations/deploying.md": ["WrongCluster", "members remove", "recover"],
   "docs/operations/security.md": ["viewstamp secret", "--allow-anonymous"],
   "docs/operations/troubleshooting.md#two-holders-have-the-same-lock": ["different clusters"],

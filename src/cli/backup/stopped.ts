@@ -9,6 +9,7 @@ import { requiresCredential } from "../../hosting/host/guard.ts";
 import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { ReplicatedMachine } from "../../kernel/protocol/machine.ts";
 import { oldestOf } from "../../kernel/protocol/machine-versions.ts";
+import { recordedResults } from "../../kernel/protocol/node-storage.ts";
 import type { DurableState } from "../../kernel/protocol/storage.ts";
 import { ReplicatedState } from "../../kernel/rsm/state/state.ts";
 import type { DiskReader, FileInfo } from "../../kernel/storage/disk.ts";
@@ -16,6 +17,7 @@ import { asStorageError } from "../../kernel/storage/errors.ts";
 import { examine, hasBegun } from "../../kernel/storage/examination.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
 import { recordedGuard } from "../../kernel/storage/file/secured.ts";
+import { readProgress } from "../../kernel/storage/progress-file.ts";
 import { readResult } from "../../kernel/storage/result-file.ts";
 import { readChunk, type StoredSnapshot } from "../../kernel/storage/snapshot-reader.ts";
 import { callAsync, runAsync } from "../../kernel/storage/steps.ts";
@@ -72,8 +74,9 @@ async function execute(
   disk: DiskReader,
   machine: ReplicatedMachine,
   snapshot: StoredSnapshot | undefined,
-  { machines, entries, identity }: DurableState,
+  durable: DurableState,
 ): Promise<ReplicatedState> {
+  const { machines, entries } = durable;
   const state = new ReplicatedState(machine);
   if (snapshot === undefined) state.begin(machines?.origin ?? oldestOf(machine.supported));
   else {
@@ -82,8 +85,9 @@ async function execute(
       restoration.chunk(await runAsync(readChunk(disk, snapshot, index)));
     restoration.finish();
   }
-  const result = await runAsync(readResult(disk));
-  const served = result?.incarnation === identity?.incarnation ? result?.served : undefined;
+  const records = { result: await runAsync(readResult(disk)), progress: await runAsync(readProgress(disk)) };
+  const [result] = recordedResults({ ...durable, ...records });
+  const served = result?.served;
   for (const entry of entries) {
     if (entry.seqno <= state.applied.seqno) continue;
     state.apply(entry, machines?.outcomes);

@@ -92,7 +92,7 @@ async function planFor(
   const isOnlyNode = view?.acceptors.length === 1 && view.acceptors[0]?.incarnation === identity?.incarnation;
   return {
     setup: { ...setup, http },
-    ...(isOnlyNode && { awaitReplay: (replica) => awaitReplay(replica, data) }),
+    ...(isOnlyNode && { awaitReplay }),
     async serve(replica) {
       const address = {
         clusterId: identity?.clusterId,

@@ -8,7 +8,7 @@ import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { ObservedMachine, SupportedVersions } from "../protocol/machine.ts";
 import { supportedVersionsText } from "../protocol/machine-versions.ts";
-import type { StoredData } from "../protocol/rows.ts";
+import type { StoredData } from "../protocol/node-storage.ts";
 import type { DurableState, SnapshotInfo, Storage } from "../protocol/storage.ts";
 import type { Incarnation, Viewstamp } from "../protocol/view.ts";
 import { isBug } from "../storage/errors.ts";
@@ -20,7 +20,7 @@ import { storageFailure } from "./failures.ts";
 
 /** What a node starts with. */
 export interface Booted {
-  readonly durable: DurableState;
+  readonly durable: StoredData;
   /** The stored entries that change machine versions. */
   readonly upgrades: readonly Entry[];
   readonly incarnation: Incarnation;

@@ -2,7 +2,6 @@
  * Converts the errors that stop a replica to `ViewstampError`.
  * @module
  */
-import { REPLACE_THE_DATA } from "../protocol/advice.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 
 /** Wraps a storage's error. Typed errors such as `DataInUse` pass unchanged. */
@@ -16,16 +15,6 @@ export function brokenInvariant(error: unknown): ViewstampError {
   if (error instanceof ViewstampError) return error;
   return new ViewstampError("Internal", `a bug in this replica: ${textOf(error)}`, { cause: error });
 }
-
-/** Why the core has stopped the replica, with what its operator can do about it. */
-export function haltReason(error: ViewstampError): ViewstampError {
-  if (error.code !== "Diverged") return error;
-  return new ViewstampError(error.code, `${error.message}. ${AFTER_DIVERGENCE}`, { cause: error, data: error.data });
-}
-
-const AFTER_DIVERGENCE =
-  "It is also possible that this node and the primary run different builds, or that only one could migrate; if so, deploy the same build everywhere. This " +
-  `replica's data cannot be repaired: ${REPLACE_THE_DATA}, and it will catch up from the others`;
 
 /** Wraps an error from the transport's `listen`. */
 export function listenFailure(error: unknown): ViewstampError {

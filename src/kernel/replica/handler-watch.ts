@@ -6,6 +6,7 @@ import type { Environment } from "../protocol/environment.ts";
 import type { MachineWork, Stopwatch } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { HandlerTime } from "../rsm/handler-turns.ts";
+import type { ProgressRecord } from "./progress-record.ts";
 import { RECENT_MS } from "./recent-problems.ts";
 
 const IN_SLICES = "keep large state in tables, or yield smaller slices from snapshot";
@@ -21,6 +22,8 @@ const REMEDIES: Readonly<Record<MachineWork, string>> = {
 };
 const STARVED = "this is viewstamp's own code, so give the node more CPU or memory, or raise suspectMs on all nodes";
 
+const OF_ENTRIES: ReadonlySet<MachineWork> = new Set(["command", "tick", "sessionEnded"]);
+
 const WARN_EVERY_MS = 60_000;
 /** `status` names this many handlers, the latest ones. */
 const MAX_REPORTED = 4;
@@ -28,6 +31,8 @@ const MAX_REPORTED = 4;
 export class HandlerWatch implements Stopwatch, HandlerTime {
   /** The `Stepper` resets this for each event-loop iteration. */
   spentMs = 0;
+  /** Set once the core runs. */
+  progress: ProgressRecord | undefined;
   readonly #environment: Environment;
   readonly #options: CoreOptions;
   /** The machines that are not built in. */
@@ -58,7 +63,9 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
 
   time<Result>(machine: string, work: MachineWork, run: () => Result, name?: string): Result {
     const began = this.#environment.now();
-    const result = run();
+    const { progress } = this;
+    const isNamed = progress?.isInDoubt === true && OF_ENTRIES.has(work) && this.#isUsers(machine);
+    const result = isNamed ? progress.naming(handlerText(machine, work, name), run) : run();
     const ms = this.#environment.now() - began;
     this.spentMs += ms;
     if (ms >= this.#options.suspectMs / 2) this.#report(machine, work, name, ms);
@@ -71,12 +78,15 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
     return [...this.#pauses.values()].flatMap(({ text, at }) => (at > since ? text : [])).join("; ");
   }
 
+  #isUsers(machine: string): boolean {
+    return this.#users?.includes(machine) ?? true;
+  }
+
   #report(machine: string, work: MachineWork, name: string | undefined, ms: number): void {
-    const isUsers = this.#users?.includes(machine) ?? true;
+    const isUsers = this.#isUsers(machine);
     // A built-in migration runs once and leaves nothing to fix. The `upgraded` event has its pause.
     if (!isUsers && work === "migrate") return;
-    // The name comes from a client, and need not be that of a handler.
-    const what = `${work}${name === undefined ? "" : ` "${name.slice(0, 80).replace(/\p{C}/gu, "?")}"`} of machine "${machine}"`;
+    const what = handlerText(machine, work, name);
     const text = `${what} blocked this node for ${Math.round(ms)} ms (suspectMs is ${this.#options.suspectMs}): ${isUsers ? REMEDIES[work] : STARVED}`;
     const at = this.#environment.now();
     const { warnedAt = Number.NEGATIVE_INFINITY } = this.#pauses.get(what) ?? {};
@@ -87,4 +97,9 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
     // An observer may stop the node, which must not happen in the middle of a step.
     if (isDue) this.#environment.afterIteration(() => this.#warn(text));
   }
+}
+
+/** The name comes from a client, and need not be that of a handler. */
+function handlerText(machine: string, work: MachineWork, name: string | undefined): string {
+  return `${work}${name === undefined ? "" : ` "${name.slice(0, 80).replace(/\p{C}/gu, "?")}"`} of machine "${machine}"`;
 }

@@ -3,7 +3,7 @@
  * @module
  */
 import { assert } from "../protocol/errors.ts";
-import type { NodeStorage } from "../protocol/rows.ts";
+import type { NodeStorage } from "../protocol/node-storage.ts";
 import type { Done, DurableState, Storage } from "../protocol/storage.ts";
 import type { View } from "../protocol/view.ts";
 import type { Steps } from "../storage/steps.ts";

@@ -5,7 +5,7 @@
 import type { Environment } from "../protocol/environment.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineUpdates } from "../protocol/machine.ts";
-import type { NodeStorage } from "../protocol/rows.ts";
+import type { NodeStorage } from "../protocol/node-storage.ts";
 import type { SnapshotWriter } from "../protocol/storage.ts";
 import { type NodeId, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import type { CoreEvent } from "../rsm/events.ts";

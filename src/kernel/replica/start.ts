@@ -65,6 +65,7 @@ function startRun(run: NodeRun, opened: OpenedStorage = new OpenedStorage(run.se
     const durable = yield* run.takeStorage(opened);
     // 4. Check that this node may use the data, give new data an incarnation, and restore the newest snapshot.
     const booted = yield* boot(run, durable);
+    yield* run.beginProgress(booted);
     if (run.isOver) return;
     // 5. Listen, and start the core, which dials its peers.
     const listener = yield* run.listen();

@@ -1,6 +1,6 @@
 /**
  * The digests of a table's rows and of a command's writes. They detect accidents and are not cryptographic. Nodes store
- * and compare sums of them, so a change here needs a new feature level, and another name for the file `row-digests`.
+ * and compare sums of them, so a change here needs a new feature level.
  * @module
  */
 import { crc32 } from "./crc32.ts";

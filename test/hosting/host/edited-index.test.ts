@@ -54,8 +54,7 @@ for (const [what, use, left] of [
 ])
   test(`the start is refused if the last commands ${what}, and the old code finds its data`, async () => {
     const data = await killedAfter(use);
-    const { message } = await rejection(shop(data, dearest), "MachineFailed");
-    assert.match(message, /^the index "(shop.)?lots.byCents" .*was stored by another function/);
+    await rejection(shop(data, dearest), "Diverged");
     assert.equal(await (await shop(data, cheapest)).machines.shop.left(), left);
   });
 

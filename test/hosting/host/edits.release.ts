@@ -1,13 +1,11 @@
 // What a node does when a machine was edited without a new version. edits.full.ts generates such histories.
 
-import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { defineMachine } from "../../../mod.ts";
 import { verify } from "../../../src/cli/offline/verification.ts";
 import { fileDisk } from "../../../src/kernel/storage/file/disk.ts";
-import { readResult, readRows } from "../../../src/kernel/storage/result-file.ts";
 import { runAsync } from "../../../src/kernel/storage/steps.ts";
 import { cleanUp, viewstamp } from "../../cli/support.ts";
 import { PATIENT_NODE } from "../../harness/patient.ts";
@@ -19,7 +17,7 @@ import { closeAll, clusterOf, hasMembers, newDirectory, opened } from "./support
 
 const edited = priced(() => 30);
 const shop = (data, machine, more = {}) => opened({ data, machines: [machine], ...PATIENT_NODE, ...more });
-const reportsOf = (app) => app.events.map(({ text = "" }) => text).filter((text) => text.includes("different rows"));
+const reportsOf = (app) => app.events.map(({ text = "" }) => text).filter((text) => text.includes("other results"));
 const verified = (data) => runAsync(verify(fileDisk(data), () => {}));
 const previousIn = (data) => readdirSync(data).filter((name) => name.startsWith("previous-"));
 const keys = Array.from({ length: 44 }, (_, n) => `${n}`);
@@ -29,14 +27,8 @@ const fill = (app) => Promise.all(keys.map((key) => app.kv.put({ key, value: new
 test.after.each(closeAll);
 test.after(cleanUp);
 
-/** The directory as a kill would leave it, once the records cover every command. */
-async function afterKill(app, data) {
-  const { applied } = await app.node.status();
-  await until("the records", async () => {
-    const rows = await runAsync(readRows(fileDisk(data), 512));
-    const result = await runAsync(readResult(fileDisk(data)));
-    return rows?.at.seqno >= applied && result?.served.seqno >= applied;
-  });
+/** The directory as a kill would leave it. */
+function afterKill(data) {
   const copy = newDirectory();
   cpSync(data, copy, { recursive: true, filter: (path) => !/[/\\](mutex|(lock|owner|local)-[^/\\]*)$/.test(path) });
   return copy;
@@ -49,7 +41,7 @@ async function withReplay(machine, use) {
   await first.close();
   const app = await shop(data, machine);
   await use(app.machines.shop);
-  return afterKill(app, data);
+  return afterKill(data);
 }
 
 test("a small state is saved when its commands pause, and nodes that join later do not replay them", async () => {
@@ -58,7 +50,7 @@ test("a small state is saved when its commands pause, and nodes that join later 
   await app.machines.shop.book(1);
   await until("a snapshot", async () => (await verified(data).catch(() => undefined))?.summary?.base.seqno > 0);
   const cluster = await clusterOf("a", "b", "c");
-  const places = { a: await afterKill(app, data), b: newDirectory(), c: newDirectory() };
+  const places = { a: afterKill(data), b: newDirectory(), c: newDirectory() };
   const [a] = await Promise.all(Object.keys(cluster).map((id) => shop(places[id], edited, { id, cluster })));
   await hasMembers(a, 3);
   assert.equal([await a.machines.shop.prices(), reportsOf(a)], [[25], []]);
@@ -78,41 +70,26 @@ test("each member's last snapshot covers the command that was answered just befo
   for (const { id, data } of places) assert.ok((await verified(data)).summary.snapshot?.at.seqno >= seqno, id);
 });
 
-test("a replay that writes other rows is reported once, and the advice brings the old rows back", async () => {
+test("open rejects after a replay that writes other rows, and the option in its message accepts them", async () => {
   const data = await withReplay(original, (calls) => calls.book(1));
-  const app = await shop(data, edited);
-  assert.match(await until("a report", () => reportsOf(app)[0]), /to shop\.rows than .* kept in .*before-edit/);
+  const { message } = await rejection(shop(data, edited), "Diverged");
+  assert.match(message, /were shop\.book\. Either machine "shop" was edited .* or a handler is not deterministic/);
+  const acceptResultsThrough = Number(/acceptResultsThrough: (\d+)/.exec(message)[1]);
+  const app = await shop(data, edited, { acceptResultsThrough });
   await app.machines.shop.book(2);
-  const again = await shop(await afterKill(app, data), edited);
-  assert.equal(await again.machines.shop.prices(), [30, 30]);
+  const later = afterKill(data);
+  const again = await shop(later, edited);
+  assert.equal([await again.machines.shop.prices(), reportsOf(again)], [[30, 30], []]);
   await again.close();
-  assert.equal(reportsOf(again), []);
+  assert.is((await verified(later)).files.find(({ name }) => name === "progress").state, "sound");
+});
 
-  const later = await afterKill(app, data);
-  const third = await shop(
-    later,
-    priced(() => 35),
-  );
-  assert.match(await until("a report", () => reportsOf(third)[0]), "No copy was made");
-  await third.close();
-  assert.equal(
-    (await verified(later)).files
-      .filter(({ state }) => state === "foreign")
-      .map(({ name }) => name)
-      .filter((name) => /^(before|previous|row)-/.test(name)),
-    [],
-  );
-  const kept = newDirectory();
-  renameSync(join(later, "before-edit"), kept);
-  const { code, err } = await viewstamp(
-    "recover",
-    kept,
-    "--force",
-    "--machine",
-    join(root, "test/hosting/host/priced.ts"),
-  );
-  assert.is(code, 0, err);
-  assert.equal(await (await shop(kept, edited)).machines.shop.prices(), [25]);
+test("a backup of a killed node is refused with edited code", async () => {
+  const data = await withReplay(edited, (calls) => calls.book(1));
+  const machine = join(root, "test/hosting/host/priced.ts");
+  const { code, err } = await viewstamp("snapshot", "save", `${data}.backup`, "--data", data, "--machine", machine);
+  assert.is.not(code, 0);
+  assert.match(err, "gives other results than the node served");
 });
 
 for (const fault of ["corrupt", "missing"])
@@ -138,50 +115,21 @@ for (const fault of ["corrupt", "missing"])
     assert.equal(await (await shop(data, original)).machines.shop.prices(), [30, 30, 25]);
   });
 
-test("open rejects after a replay with an edited index, and leaves the data to the old code", async () => {
-  const indexed = (machine, byIt) => defineMachine({ ...machine, indexes: { rows: { byIt } } });
-  const byText = (row) => [JSON.stringify(row)];
-  const data = await withReplay(indexed(original, byText), (calls) => calls.book(1));
-  const { message } = await rejection(
-    shop(
-      data,
-      indexed(original, () => []),
-    ),
-    "MachineFailed",
-  );
-  assert.match(message, /^the index "shop.rows.byIt" was stored by another function/);
-  const old = await shop(data, indexed(original, byText));
-  assert.equal([await old.machines.shop.prices(), reportsOf(old)], [[25], []]);
-
-  const repriced = await withReplay(indexed(original, byText), (calls) => calls.book(1));
-  const app = await shop(repriced, indexed(edited, byText));
-  await until("the report of an edited handler", () => reportsOf(app)[0]);
-});
-
-test("a corrupt record of the rows means an unchecked replay", async () => {
-  const data = await withReplay(original, (calls) => calls.book(1));
-  writeFileSync(join(data, "row-digests"), readFileSync(join(data, "row-digests")).fill(1, 70, 80));
-  const app = await shop(data, edited);
-  assert.equal(await app.machines.shop.prices(), [30]);
-  await app.close();
-  assert.equal(reportsOf(app), []);
-});
-
 test("open rejects after a replay with other replies, and leaves the data to the old code", async () => {
   const data = await withReplay(original, (calls) => calls.book(1).then(() => calls.quote()));
   for (const shared of [false, true])
     assert.match((await rejection(shop(data, edited, { shared }), "Diverged")).message, "edited without a new version");
   const old = await shop(data, original);
   await old.close();
-  assert.equal([reportsOf(old), existsSync(join(data, "before-edit"))], [[], false]);
+  assert.equal(reportsOf(old), []);
   assert.equal(await (await shop(data, edited)).machines.shop.prices(), [25]);
 });
 
-test("open names crypto as a possible cause, and an option that accepts the replay", async () => {
+test("open names a handler that is not deterministic as a possible cause, and an option that accepts the replay", async () => {
   const random = priced(() => crypto.getRandomValues(new Uint32Array(1))[0]);
   const data = await withReplay(random, (calls) => calls.quote());
   const { message } = await rejection(shop(data, random), "Diverged");
-  assert.match(message, /outside its state, such as crypto/);
+  assert.match(message, /not deterministic, .* outside its state/);
   const acceptResultsThrough = Number(/acceptResultsThrough: (\d+)/.exec(message)[1]);
   assert.type(await (await shop(data, random, { acceptResultsThrough })).machines.shop.quote(), "number");
 });

@@ -240,8 +240,7 @@ test("a halt ends everything at once: no vote, no reply, no further step", async
   assert.is(stage.core.of("client").length, 1);
   assert.equal(b.messages(), []);
   const stopped = await replica.stopped;
-  assert.equal([stopped?.code, stopped?.cause], ["Diverged", error]);
-  assert.match(stopped?.message ?? "", /^not deterministic\. .*"viewstamp status".*empty data directory/);
+  assert.is(stopped, error);
   assert.equal(stage.of("stopped"), [{ event: "stopped", error: { code: "Diverged", text: stopped?.message } }]);
   assert.is(stage.disk.calls.at(-1), "close");
   const steps = stage.core.seen.length;

@@ -3,6 +3,7 @@
  * @module
  */
 import type { Entry } from "../../../src/kernel/protocol/entry.ts";
+import type { StoredData } from "../../../src/kernel/protocol/node-storage.ts";
 import type { DurableState, StorageRecord } from "../../../src/kernel/protocol/storage.ts";
 import { ORIGIN, type Viewstamp } from "../../../src/kernel/protocol/view.ts";
 
@@ -14,6 +15,7 @@ export class Disk {
   accepted: DurableState["accepted"];
   level: DurableState["level"];
   result: DurableState["result"];
+  progress: StoredData["progress"];
   base: Viewstamp = ORIGIN;
   entries: Entry[] = [];
   snapshot: { at: Viewstamp; chunks: Uint8Array[] } | undefined;
@@ -55,7 +57,7 @@ export class Disk {
   }
 
   /** What the next start finds. */
-  state(): DurableState {
+  state(): StoredData {
     const { identity, machines, view, promised, accepted, level, snapshot } = this;
     // A crash between a received snapshot and its `base`: a log that does not contain the snapshot's place is dropped.
     if (snapshot !== undefined && snapshot.at.seqno > this.base.seqno && !this.holds(snapshot.at)) {
@@ -73,6 +75,7 @@ export class Disk {
       base: this.base,
       entries: [...this.entries],
       result: this.result,
+      progress: this.progress,
     };
   }
 

@@ -91,7 +91,14 @@ function cluster(options: Partial<CoreOptions> = {}) {
     add(by: number, waitMs = 15) {
       const id = primary() as string;
       const body = encodeCall("stock", "add", by);
-      world.client(id, { type: "request", session, number: ++number, acknowledgedThrough: 0, skip: false, body });
+      world.client(id, {
+        type: "request",
+        session,
+        number: ++number,
+        acknowledgedThrough: number - 1,
+        skip: false,
+        body,
+      });
       world.run(waitMs);
       const reply = answer(world, id, "reply");
       assert.is(reply.number, number);
@@ -306,6 +313,36 @@ test("a clean stop records the very last result", () => {
   world.run(3000);
   assert.is(primary(), undefined);
 });
+
+test("a kill of all nodes just after a reply leaves that reply checked", () => {
+  const { world, add, restartAll, primary } = cluster({ guardsEdits: true });
+  add(3, 8);
+  restartAll(ALL_EDITED);
+  world.run(3000);
+  assert.is(primary(), undefined);
+});
+
+for (const [what, backups, old, laterCommands, reports] of [
+  ["edited code", EDITED, EDITED, 0, 1],
+  ["the old code", EDITED, {}, 0, 1],
+  ["the old code, after more commands than a trail holds", EDITED, {}, 4200, 1],
+  ["edited code that the others lack", {}, EDITED, 0, 0],
+  ["the code of the others", {}, {}, 0, 0],
+])
+  test(`an old primary that returns late with ${what} reports ${reports} changes of acknowledged results`, () => {
+    const { world, add, start, serves, counts, status } = cluster({ guardsEdits: true });
+    add(3, 8);
+    for (const id of IDS) world.kill(id);
+    for (const id of ["b", "c"]) start(id, backups);
+    serves();
+    for (let count = 0; count < laterCommands; count++) add(0, 8);
+    start("a", old);
+    world.run(3000);
+    const found = world.node("a").happened.filter(({ text = "" }) => text.startsWith("acknowledged results have"));
+    assert.is(found.length, reports);
+    for (const { text } of found) assert.match(text, /in view 1, at or before log index \d+\..* machine "stock"/);
+    assert.equal([counts(), status("a").trouble], [Array(3).fill(reports === 0 ? 3 : 6), ""]);
+  });
 
 test("acceptResultsThrough accepts the new results, and a later edit is noticed all the same", () => {
   const { world, add, restartAll, primary, serves, counts } = cluster({ acceptResultsThrough: 2 });

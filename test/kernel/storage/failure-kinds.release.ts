@@ -39,7 +39,7 @@ async function directoryWithRecords() {
   const incarnation = "0123456789abcdef";
   await open(storage);
   await new Promise((done) => storage.recordResult({ served, entryVid: 2, incarnation }, true, done));
-  await new Promise((done) => storage.recordRows({ at: at(2, 20), incarnation, digests: [] }, true, done));
+  await new Promise((done) => storage.beginProgress(done));
   await close(storage);
   assert.ok((await open(storageOn(new CrashDisk(disk.contents)))).result);
   return disk.contents;
@@ -222,7 +222,7 @@ test("a start does without the records of a replay's checks after an I/O error, 
   const files = await directoryWithRecords();
   for (const [name, field] of [
     ["served-result", "result"],
-    ["row-digests", "rows"],
+    ["progress", "progress"],
   ]) {
     const failing = (error) => {
       const disk = new CrashDisk(files);

@@ -2,7 +2,7 @@
 // data is intact.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { NodeStorage, StoredData } from "../../../src/kernel/protocol/rows.ts";
+import type { NodeStorage, StoredData } from "../../../src/kernel/protocol/node-storage.ts";
 import { CrashDisk, randomOf } from "./crash-disk.ts";
 import { close, open, save, write } from "./drive.ts";
 import { storageOn } from "./process-run.ts";

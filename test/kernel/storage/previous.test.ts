@@ -200,23 +200,4 @@ test("a node of a cluster retains nothing", async () => {
   assert.equal(named((await history(randomOf(1), 2)).disk, "previous-"), []);
 });
 
-test("the record of the rows grows and shrinks with the number of tables", async () => {
-  const storage = storageOn(new CrashDisk());
-  for (const counts of [
-    [1, 200],
-    [200, 1],
-  ]) {
-    const records = counts.map((length) => ({
-      at: ORIGIN,
-      incarnation: "a1",
-      digests: Array.from({ length }, (_, n) => [`machine.table${n}`, 2 ** 32 - 1 - n] as const),
-    }));
-    await open(storage);
-    for (const record of records) await new Promise((done) => storage.recordRows(record, false, done));
-    await close(storage);
-    assert.equal(Reflect.get(await open(storage), "rows"), records[1]);
-    await close(storage);
-  }
-});
-
 test.run();

@@ -3,6 +3,7 @@
  * Invariant: `base.seqno <= commit <= end`, and `commit` never decreases.
  * @module
  */
+import { REPLACE_THE_DATA } from "../../protocol/advice.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { assert, ViewstampError } from "../../protocol/errors.ts";
 import type { DurableState } from "../../protocol/storage.ts";
@@ -11,6 +12,10 @@ import type { Output } from "../output.ts";
 import { LogDurability } from "./durability.ts";
 import { Log } from "./log.ts";
 import { UpgradeEntries } from "./upgrade-entries.ts";
+
+const AFTER_DIVERGENCE =
+  "It is also possible that this node and the primary run different builds, or that only one could migrate; if so, deploy the same build everywhere. This " +
+  `replica's data cannot be repaired: ${REPLACE_THE_DATA}, and it will catch up from the others`;
 
 export class ReplicatedLog extends Log {
   readonly durability: LogDurability;
@@ -60,7 +65,7 @@ export class ReplicatedLog extends Log {
   override truncate(seqno: number): void {
     if (seqno < this.#commit) {
       const text = `entries through ${this.#commit} are committed here, but the primary's log differs after ${seqno}`;
-      throw new ViewstampError("Diverged", text);
+      throw new ViewstampError("Diverged", `${text}. ${AFTER_DIVERGENCE}`);
     }
     super.truncate(seqno);
     this.upgrades.truncate(seqno);

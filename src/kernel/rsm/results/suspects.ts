@@ -7,7 +7,7 @@
  */
 
 import type { Entry } from "../../protocol/entry.ts";
-import type { MachineMemory } from "../../protocol/machine-memory.ts";
+import type { ObservedMachine } from "../../protocol/machine.ts";
 import { type Divergence, type HashRun, MAX_SUSPECTS, type SeqnoRange } from "../../protocol/results.ts";
 import { loggedCall } from "../../protocol/subject.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
@@ -27,11 +27,11 @@ export class Suspects {
   /** By log index; an entry that a snapshot has replaced is missing. */
   readonly #entries: Map<number, Suspect> = new Map();
 
-  constructor(own: HashRun, log: ReplicatedLog, memory: MachineMemory) {
+  constructor(own: HashRun, log: ReplicatedLog, machine: ObservedMachine) {
     this.#own = own;
     const { from, through } = this.range;
     for (let seqno = Math.max(from, log.base.seqno) + 1; seqno <= through; seqno++)
-      this.#entries.set(seqno, suspectOf(log.entry(seqno), memory));
+      this.#entries.set(seqno, suspectOf(log.entry(seqno), machine));
   }
 
   /** The primary's hashes at these indexes would tell which entry it is. */
@@ -57,13 +57,14 @@ export class Suspects {
   }
 }
 
-function hashAt({ from, hashes }: HashRun, seqno: number): number | undefined {
+export function hashAt({ from, hashes }: HashRun, seqno: number): number | undefined {
   return hashes[seqno - from];
 }
 
-function suspectOf({ seqno, kind, body }: Entry, memory: MachineMemory): Suspect {
+function suspectOf({ seqno, kind, body }: Entry, { memory, userMachines }: ObservedMachine): Suspect {
   const callee = kind === "command" ? memory.calleeOf(loggedCall(body).body) : undefined;
-  if (callee !== undefined) return { name: callee.name, isLikely: !callee.isCounted };
+  if (callee !== undefined)
+    return { name: callee.name, isLikely: userMachines.some((name) => callee.name.startsWith(`${name}.`)) };
   // The first entry hashes the whole state.
   return { name: seqno === 1 ? "init" : (HOOKS[kind] ?? `an entry of the kind "${kind}"`), isLikely: false };
 }

@@ -89,7 +89,9 @@ export class SnapshotManager {
     if (!this.guardsEdits || state.appliedSeqno < log.commit) return;
     // An early snapshot may leave its commands in the log, so it cannot stand in for the save at a pause.
     const covered = this.#need === "early" || this.#need === "earlyKeepingLog" ? log.base : at;
-    if (this.#pauses.take(state.machine.lastUserCommand ?? 0, covered.seqno, now)) this.saveForEdits("optional");
+    // The first entry stands for `init`, which may be edited too.
+    const lastCommand = state.machine.lastUserCommand || Math.min(state.appliedSeqno, 1);
+    if (this.#pauses.take(lastCommand, covered.seqno, now)) this.saveForEdits("optional");
   }
 
   #isEarlyDue(saved: number, now: number): boolean {

@@ -8,7 +8,7 @@ const LENGTH = 4096;
 
 export class HashTrail {
   /** A ring with the hashes of the last `LENGTH` indexes from `#first` to `#last`. */
-  readonly #hashes: number[];
+  #hashes: number[];
   readonly #first: number;
   #last: number;
 
@@ -16,6 +16,13 @@ export class HashTrail {
     this.#hashes = [hash];
     this.#first = seqno;
     this.#last = seqno;
+  }
+
+  copy(): HashTrail {
+    const copy = new HashTrail(this.#first, 0);
+    copy.#hashes = [...this.#hashes];
+    copy.#last = this.#last;
+    return copy;
   }
 
   /** Adds the hash at the next index. */

@@ -295,8 +295,14 @@ export class SimNode {
     if (event.event === "listening") this.#watermarkLost = false;
     if (event.event !== "stopped") return;
     const { error } = event;
+    const isOwnFault =
+      this.#core?.isDiverged === true &&
+      error?.code === "Diverged" &&
+      this.#setup.oracle.facts.node(this.id).hasMiscomputed;
     const wasPart = this.#core?.view !== undefined;
     if (error?.code === "WrongMachine" && !wasPart && this.started < this.#newestBuildRun) this.#refused();
+    // The operator of a single node follows the error's advice and restores the old build.
+    else if (isOwnFault) this.miscomputes = undefined;
     else if (error !== undefined && BUGS.includes(error.code))
       this.host.world.after(0, () => this.#setup.broken(this, error.code, `${error.text}${this.#haltReason}`));
     else if (error?.text.endsWith("is corrupt") === true && this.#flippedBits === 1)

@@ -5,6 +5,8 @@ import { ViewstampError } from "../../../../src/kernel/protocol/errors.ts";
 import { ORIGIN, type Viewstamp } from "../../../../src/kernel/protocol/view.ts";
 import { Log } from "../../../../src/kernel/rsm/log/log.ts";
 import { PACK_ENTRIES } from "../../../../src/kernel/rsm/log/packed-entries.ts";
+import { ReplicatedLog } from "../../../../src/kernel/rsm/log/replicated-log.ts";
+import { Output } from "../../../../src/kernel/rsm/output.ts";
 import { fc } from "../../../harness/properties.ts";
 import { sample } from "../../../harness/seeds.ts";
 import { entriesOf, entryAt } from "../entries.ts";
@@ -335,6 +337,15 @@ test("entries that a start has read are not packed, later ones are, and all deco
       }
     }),
     { numRuns: 40 },
+  );
+});
+
+test("dropping a committed entry stops the node with advice", () => {
+  const log = new ReplicatedLog({ base: ORIGIN, entries: [entryAt(1, 1), entryAt(1, 2)] }, [], new Output());
+  log.commitThrough(2);
+  assert.throws(
+    () => log.truncate(1),
+    ({ code, message }) => code === "Diverged" && /"viewstamp status".*empty data directory/.test(message),
   );
 });
 

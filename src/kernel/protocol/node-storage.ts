@@ -1,0 +1,49 @@
+/**
+ * What a node stores to check a replay (docs/internals/machines.md#edits-and-replays), and for watchers. Only the file
+ * storage does that, so it is no part of the public `Storage`.
+ * @module
+ */
+import type { RecordedResult } from "./results.ts";
+import type { Done, DurableState, Storage } from "./storage.ts";
+import type { Incarnation, Viewstamp } from "./view.ts";
+
+/** A handler of a user's machine that has begun and not ended. */
+export interface Executing {
+  readonly at: Viewstamp;
+  readonly incarnation: Incarnation;
+  /** For example `command "place" of machine "shop"`. */
+  readonly handler: string;
+}
+
+/** How far a process has come. It need only outlast the process, and not a power loss. */
+export interface RunProgress {
+  /** Covers every result of a user's machine that this node has given to a client as the primary. */
+  readonly answered?: RecordedResult | undefined;
+  readonly executing?: Executing | undefined;
+}
+
+export interface StoredData extends DurableState {
+  readonly progress?: RunProgress | undefined;
+  /** What `keepHistory` was given for the newest snapshot. */
+  readonly history?: Uint8Array | undefined;
+}
+
+export interface NodeStorage extends Storage {
+  /** With `isAlone`, bytes that the disk fails to read are no reason for a quarantine, and fail this call instead. */
+  open(done: Parameters<Storage["open"]>[0], failed?: (error: Error) => void, isAlone?: boolean): void;
+  /** Prepares `recordProgress`, which does nothing unless this has succeeded. An error affects no other call. */
+  beginProgress?(done: Done): void;
+  /** The operating system has the record before any later answer leaves. An error affects no other call. */
+  recordProgress?(progress: RunProgress, done: Done): void;
+  /** Stores the watchers' history beside the newest snapshot, if that is the one at `at`. It may be lost. */
+  keepHistory?(at: Viewstamp, history: Uint8Array | undefined): void;
+  /** Removes what is retained from before the newest snapshot. */
+  dropPrevious?(): void;
+}
+
+/** The results that are stored for this data, the newest first. */
+export function recordedResults({ result, progress, identity }: StoredData): RecordedResult[] {
+  return [result, progress?.answered]
+    .flatMap((one) => (one !== undefined && one.incarnation === identity?.incarnation ? one : []))
+    .sort((a, b) => b.served.vid - a.served.vid || b.served.seqno - a.served.seqno);
+}
