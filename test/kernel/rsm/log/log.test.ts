@@ -341,7 +341,7 @@ test("entries that a start has read are not packed, later ones are, and all deco
 });
 
 test("dropping a committed entry stops the node with advice", () => {
-  const log = new ReplicatedLog({ base: ORIGIN, entries: [entryAt(1, 1), entryAt(1, 2)] }, [], new Output());
+  const log = new ReplicatedLog({ base: ORIGIN, entries: entriesOf("1 1", 0) }, [], new Output());
   log.commitThrough(2);
   assert.throws(
     () => log.truncate(1),
