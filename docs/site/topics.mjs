@@ -7,7 +7,7 @@ export const TOPICS = {
     fence fenceSql`,
   Keys: "KvCommands KvQueries KvMethods KvPut KvTransaction KvWatchOptions KvMirror",
   "Your own machine": `defineMachine command query Table MachineParts MachineDefinitionFields CommandContext QueryContext
-    JobAdder dateOf IndexOf ScanOptions IndexScanOptions VersionedMap QueryStore StoreSnapshot StoreOptions
+    JobAdder dateOf IndexOf ScanOptions IndexScanOptions VersionedMap QueryStore StoreSnapshot StoreOptions UpdateStore
     ConnectByNameOptions`,
   Errors: "ViewstampError ErrorCode MachineError",
   Testing: "openTest TestApp TestOptions simulate SimulateOptions SimulationReport startCluster",

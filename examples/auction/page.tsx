@@ -21,8 +21,8 @@ const client = await connect<typeof auction>({
   lazy: true,
 });
 
-function useStore<Value>({ subscribe, getSnapshot }: QueryStore<Value>) {
-  return useSyncExternalStore(subscribe, getSnapshot);
+function useStore<Value>({ subscribe, getSnapshot, getServerSnapshot }: QueryStore<Value>) {
+  return useSyncExternalStore(subscribe, getSnapshot, getServerSnapshot);
 }
 
 function Market() {

@@ -118,10 +118,13 @@ export type {
   LiveOptions,
   LiveSession,
   QueryOptions,
+  QueryStore,
   SessionChange,
+  StoreSnapshot,
+  UpdateStore,
 } from "../kernel/client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../kernel/client/options.ts";
-export type { QueryStore, StoreOptions, StoreSnapshot } from "../kernel/client/store.ts";
+export type { StoreOptions } from "../kernel/client/store.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../kernel/protocol/errors.ts";
 export type {
   Closed,

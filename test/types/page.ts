@@ -18,19 +18,29 @@ const stock = defineMachine({
   },
 });
 
-declare function useSyncExternalStore<Value>(subscribe: (changed: () => void) => () => void, get: () => Value): Value;
+declare function useSyncExternalStore<Value>(
+  subscribe: (changed: () => void) => () => void,
+  get: () => Value,
+  onServer: () => Value,
+): Value;
 declare function svelteValue<Value>(store: { subscribe(run: (value: Value) => void): () => void }): Value;
 
 compiles("a store has the types of its query, and fits React and Svelte", async () => {
   const client = await connect({ cluster, machine: stock });
   const store = client.count.store("bolt", { subject: "ada" });
   yes<Same<typeof store, QueryStore<number>>>();
-  const inReact = useSyncExternalStore(store.subscribe, store.getSnapshot);
+  const inReact = useSyncExternalStore(store.subscribe, store.getSnapshot, store.getServerSnapshot);
   yes<Same<typeof inReact.value, number | undefined>>();
   const inSvelte = svelteValue(client.skus.store());
   yes<Same<typeof inSvelte, StoreSnapshot<string[]>>>();
   (await open({ machines: [stock] })).machines.stock.skus.store() satisfies QueryStore<string[]>;
   (await openTest({ machines: [stock] })).machines.stock.skus.store() satisfies QueryStore<string[]>;
+  await client.add("bolt", { optimistic: (update) => update(client.skus.store(), (old) => [...old, "bolt"]) });
+  await store.sync({ timeoutMs: 1000 });
+  // @ts-expect-error: a patch keeps the type of the result
+  await client.add("bolt", { optimistic: (update) => update(store, (old) => `${old}`) });
+  // @ts-expect-error: a query changes no store
+  await client.count("bolt", { optimistic() {} });
   // @ts-expect-error: the input is required
   client.count.store();
   // @ts-expect-error: a store ends with its last listener

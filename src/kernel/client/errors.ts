@@ -6,8 +6,8 @@
 import { NOT_ALLOWED_PREFIX } from "../protocol/calls.ts";
 import type { RefusalCode } from "../protocol/client-messages.ts";
 import { type ErrorCode, ViewstampError } from "../protocol/errors.ts";
+import type { ClientCore } from "./contract.ts";
 import { MAX_SLOTS } from "./options.ts";
-import type { ClientService } from "./service.ts";
 
 /** The refusals that are never retried, and the errors that they become. */
 export const FINAL_REFUSALS: Readonly<Partial<Record<RefusalCode, ErrorCode>>> = {
@@ -119,14 +119,18 @@ export function closedError(outcomeUnknown: boolean): ViewstampError {
   return new ViewstampError("Closed", "the client is closed", { outcomeUnknown });
 }
 
+/** What tells which things a client has lost with its session. */
+export type SessionUser = Pick<ClientCore, "services" | "holds">;
+
 export function expiredError(
   id: string,
   reason: string,
   outcomeUnknown: boolean,
-  services: readonly ClientService[] = [],
+  { services = [], holds }: SessionUser = {},
 ): ViewstampError {
-  const losses = services.flatMap(({ sessionLoss }) => sessionLoss ?? []);
-  const message = `session ${id} has ended: ${[reason, ...losses].join(". ")}; the next command opens a new session`;
+  const losses = holds?.lostIn === id ? services.flatMap(({ sessionLoss }) => sessionLoss ?? []) : [];
+  const outcome = `The command ${outcomeUnknown ? "may have" : "has not"} run`;
+  const message = `session ${id} has ended: ${[reason, ...losses, outcome].join(". ")}; the next command opens a new session`;
   return new ViewstampError("SessionExpired", message, { outcomeUnknown, data: { session: id } });
 }
 

@@ -39,7 +39,7 @@ export interface ClientService {
   endsWork?(input: unknown): boolean;
   /** Whether calls still pass once the client refuses new ones, for as long as the session lasts. */
   readonly worksWhileClosing?: boolean;
-  /** A sentence for `SessionExpired`, without its full stop. */
+  /** A sentence for `SessionExpired`, without its full stop. It is left out unless one of `Holds` had begun. */
   readonly sessionLoss?: string;
   /** These come before the core's own. */
   readonly rewordings?: readonly Rewording[];

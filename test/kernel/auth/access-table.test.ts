@@ -200,7 +200,7 @@ test("the table has every message and every call", () => {
   const all = [...Object.keys(clientCodecs), ...callsOf(kv), ...callsOf(locks)];
   assert.equal(
     all.filter((name) => !covered.has(name)),
-    ["authenticate", "resume", "unsubscribe"],
+    ["authenticate", "resume", "advance", "unsubscribe"],
     "authenticate has the test below; the others name only their own connection's subscriptions (subscriptions.test.ts)",
   );
 });

@@ -44,12 +44,23 @@ test("close does not wait for a service's own commands", () => {
   assert.is(core.writes?.areOpen, true);
 });
 
-test("an ended session's error says what the services have lost", async () => {
-  const { world, core } = start();
-  const call = watch(core.execute("m", "put", 1, { session: "9.9" }));
-  await world.settle();
-  assert.match(call.error?.message ?? "", "was sent. Its seats are free; the next command");
-});
+for (const isHolding of [true, false])
+  test(`an ended session's error says what may have run, ${isHolding ? "and" : "but not"} what is lost`, async () => {
+    const { world, core } = start();
+    const opening = core.openSession();
+    await world.settle();
+    const { id, ttlMs } = await opening;
+    if (isHolding) core.holds.begin();
+    core.onSession(() => isHolding && core.holds.end());
+    world.nodes.values().next().value.answer = () => [];
+    const sent = watch(core.execute("m", "put", 1, { timeoutMs: Infinity }));
+    await world.clock.advance(ttlMs);
+    const unsent = watch(core.execute("m", "put", 1, { session: id }));
+    await world.settle();
+    const loss = isHolding ? ". Its seats are free" : "";
+    assert.match(sent.error.message, `in time${loss}. The command may have run; the next command`);
+    assert.match(unsent.error.message, `was sent${loss}. The command has not run; the next command`);
+  });
 
 test("a service rewords a failure, and its machine gets no advice for authors", () => {
   const failing = (text: string) => () =>

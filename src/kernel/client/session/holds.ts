@@ -24,6 +24,12 @@ export class Holds {
   readonly #sources: (() => boolean)[] = [];
   #open = 0;
   #interruptions = 0;
+  /** The last session that was lost between a `begin` and its `end`. */
+  lostIn: string | undefined;
+
+  sessionLost(id: string): void {
+    if (this.#open > 0) this.lostIn = id;
+  }
 
   begin(): void {
     this.#open++;

@@ -8,8 +8,7 @@ import type { KeepAlive, Open, SessionTicket } from "../../protocol/client-messa
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import type { LiveSession, SessionChange } from "../contract.ts";
-import { expiredError } from "../errors.ts";
-import type { ClientService } from "../service.ts";
+import { expiredError, type SessionUser } from "../errors.ts";
 import { ClientSession } from "./session.ts";
 
 /** Timers stop while the computer is suspended. After it resumes, an expired session is noticed within this time. */
@@ -24,7 +23,7 @@ const ACKNOWLEDGE_AFTER_MS = 250;
 export interface SessionKeeperOptions {
   readonly environment: Environment;
   readonly timers: Pick<Environment, "setTimer">;
-  readonly services: readonly ClientService[] | undefined;
+  readonly user: SessionUser;
   readonly ttlMs: number;
   readonly nextXid: () => number;
   /** Reports a lost session before any of its calls is rejected. */
@@ -125,7 +124,7 @@ export class SessionKeeper {
   lose(reason: string, next?: ClientSession): void {
     const session = this.detach(reason, next);
     const id = session?.live?.id ?? "";
-    session?.requests.failAll((outcomeUnknown) => expiredError(id, reason, outcomeUnknown, this.#options.services));
+    session?.requests.failAll((outcomeUnknown) => expiredError(id, reason, outcomeUnknown, this.#options.user));
   }
 
   /** Forgets the session and reports its loss. The caller must reject the session's commands. */

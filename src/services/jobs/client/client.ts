@@ -822,7 +822,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
       this.#connection.batchBytes = Math.min(MAX_REPLY_BYTES, Math.floor(change.session.maxBodyBytes / 2));
       return;
     }
-    this.#calls.sessionLost(expiredError(change.id, change.reason, false, this.#connection.core.services));
+    this.#calls.sessionLost(expiredError(change.id, change.reason, false, this.#connection.core));
     const message = `the worker's session was lost (${change.reason}), so another worker may run the job`;
     const reason = new ViewstampError("SessionExpired", message);
     for (const worker of this.#workers.values()) worker.sessionLost(reason);

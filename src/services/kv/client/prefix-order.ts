@@ -103,7 +103,7 @@ export class PrefixOrder {
     core.onSession((change) => {
       if (change.type !== "lost") return;
       const ended = [...this.#waiting].filter(({ mayOutliveSession }) => mayOutliveSession?.() !== true);
-      for (const one of ended) this.#remove(one).reject(expiredError(change.id, change.reason, false, core.services));
+      for (const one of ended) this.#remove(one).reject(expiredError(change.id, change.reason, false, core));
       this.#drain();
     });
   }

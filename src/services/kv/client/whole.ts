@@ -5,6 +5,7 @@
 import { asOneWrite } from "../../../kernel/client/accepting.ts";
 import { asCommand, commandOf } from "../../../kernel/client/commands.ts";
 import type { CallOptions, ClientCore, LiveOptions, QueryOptions } from "../../../kernel/client/contract.ts";
+import type { StoredQuery } from "../../../kernel/client/store.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { KvDeleted } from "../calls.ts";
 import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
@@ -61,8 +62,10 @@ export function wholeCalls(
     lacksLimit(input)
       ? wholePages(list.live({ ...input, limit: MAX_PAGE_ENTRIES }, options))
       : list.live(input, options);
+  const sent: StoredQuery["sent"] = (input: KvList) =>
+    lacksLimit(input) ? [{ ...input, limit: MAX_PAGE_ENTRIES }, checkWhole] : [input];
   return {
-    list: Object.assign(listed, { live }),
+    list: Object.assign(listed, { live, sent }),
     deletePrefix: repeated(deletePrefix),
     forgetFences: repeated(forgetFences),
     compareAndSet: writing(compareAndSet),
@@ -120,14 +123,15 @@ export function lacksLimit(input: KvList): boolean {
   return Object.prototype.toString.call(input) === "[object Object]" && input.limit === undefined;
 }
 
-/** A live query has one result at a time, so it cannot join pages. */
 async function* wholePages(pages: AsyncIterable<KvPage>): AsyncGenerator<KvPage, void, undefined> {
   for await (const page of pages) {
-    if (page.next !== undefined)
-      throw new ViewstampError(
-        "InvalidInput",
-        "the keys exceed one page of list.live: use watch or mirror, or a limit",
-      );
+    checkWhole(page);
     yield page;
   }
+}
+
+/** A live query has one result at a time, so it cannot join pages. */
+function checkWhole({ next }: KvPage): void {
+  if (next !== undefined)
+    throw new ViewstampError("InvalidInput", "the keys exceed one page of list.live: use watch or mirror, or a limit");
 }

@@ -11,7 +11,7 @@ test("a client is welcomed with the limits and the cluster info", async () => {
   const stage = new Stage();
   await stage.start();
   const client = await visit(stage);
-  assert.equal(client.reply(), { ...welcomeFrom("a", "a1"), keepsSubscriptions: true });
+  assert.equal(client.reply(), { ...welcomeFrom("a", "a1"), keepsSubscriptions: true, hasStreams: true });
   assert.equal(
     client.said().map(({ type }) => type),
     ["news"],

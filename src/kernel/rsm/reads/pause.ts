@@ -1,0 +1,22 @@
+/**
+ * The pause between two batches of work for subscribers, which leaves the node's time to the writers.
+ * @module
+ */
+
+/**
+ * Idle time of up to this long is credited against the pause, so that a burst of writes does not delay a few queries.
+ */
+const CREDIT_MS = 20;
+
+export class Pause {
+  nextTime: number = Number.NEGATIVE_INFINITY;
+  readonly #maxMs: number;
+
+  constructor(maxMs: number) {
+    this.#maxMs = maxMs;
+  }
+
+  delay(ms: number, now: number): void {
+    this.nextTime = Math.min(now + this.#maxMs, Math.max(this.nextTime, now - CREDIT_MS) + ms);
+  }
+}
