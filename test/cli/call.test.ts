@@ -23,8 +23,14 @@ const desk = defineMachine({
   name: "desk",
   version: 1,
   init: () => ({}),
-  commands: { settle: command(v.undefined(), () => "settled", { allow: "server" }) },
-  queries: { mine: query(v.undefined(), () => "yours", { allow: (_state, _input, ctx) => ctx.subject === "bob" }) },
+  commands: {
+    settle: command(v.undefined(), () => "settled", { allow: "server" }),
+    sign: command(v.undefined(), (_state, _input, ctx) => ctx.subject, { allow: "user" }),
+  },
+  queries: {
+    mine: query(v.undefined(), () => "yours", { allow: (_state, _input, ctx) => ctx.subject === "bob" }),
+    greeting: query(v.undefined(), (_state, _input, ctx) => ctx.subject ?? "stranger", { allow: "anyone" }),
+  },
 });
 
 test.before(async () => {
@@ -45,6 +51,26 @@ test("a caller whom allow does not admit is refused", async () => {
     assert.is(code, denied.code);
     assert.match(err, /only the server may|does not let this user/);
   }
+});
+
+test("--subject and --visitor make a command or query as that caller, and never as the server", async () => {
+  assert.is((await call("desk.sign", "--subject", "bob")).out, '"bob"');
+  assert.is((await call("desk.mine", "--subject", "bob")).out, '"yours"');
+  assert.is((await call("desk.mine", "--subject", "bob", "--local")).out, '"yours"');
+  assert.is((await call("desk.greeting", "--visitor")).out, '"stranger"');
+  saysOnly(await call("desk.mine", "--subject", "eve"), 9, /does not let this user/);
+  saysOnly(await call("desk.sign", "--visitor"), 9, /visitor|user/);
+  for (const caller of [["--subject", "ann"], ["--visitor"]])
+    saysOnly(await call("desk.settle", ...caller), 9, /only the server may/);
+  saysOnly(await callAs("desk:write:*", "desk.sign", "--subject", "bob"), 9, /admin|every right/);
+});
+
+test("an empty or invalid subject is refused", async () => {
+  for (const unset of [["--subject", ""], ["--subject="], ["--subject"], ["--subject", "--json"]])
+    saysOnly(await call("desk.settle", ...unset), 2, /--subject needs a value/);
+  saysOnly(await call("--subject", "desk.settle"), 2, /MACHINE.CALL is missing/);
+  saysOnly(await call("desk.sign", "--subject", "x".repeat(257)), 2, /1 to 256 characters/);
+  saysOnly(await call("desk.sign", "--subject", "bob", "--visitor"), 2, /cannot be used together/);
 });
 
 test("carries values that JSON lacks, and prints nothing for no result", async () => {

@@ -3,6 +3,7 @@
  * @module
  */
 
+import { type SubjectOption, subjectOption } from "../../kernel/client/argument-checks.ts";
 import type { ClientCore } from "../../kernel/client/contract.ts";
 import { startCore } from "../../kernel/client/core.ts";
 import { parseJson, toJson } from "../../kernel/client/http/json.ts";
@@ -27,6 +28,8 @@ export const call: Command = {
   positionals: ["MACHINE.CALL", "[JSON]"],
   options: clientOptions({
     "timeout-ms": timeoutOption,
+    subject: { type: "string", value: "NAME", help: "make the call as this user; needs the admin right" },
+    visitor: { type: "boolean", replaces: "subject", help: "make the call as a visitor who is not signed in" },
     local: { type: "boolean", help: "run a query on any replica; the result may be out of date" },
     json: { type: "boolean", help: "print the result on one line, and a machine's refusal as JSON too" },
   }),
@@ -47,6 +50,7 @@ interface Call {
   readonly machine: string;
   readonly name: string;
   readonly input: unknown;
+  readonly caller: SubjectOption;
 }
 
 async function run(args: Arguments, terminal: Terminal): Promise<number> {
@@ -55,6 +59,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   if (machine === undefined || name === undefined)
     throw new UsageError(`write the call as MACHINE.CALL, such as kv.get, not ${JSON.stringify(target)}`);
   const input = json === undefined ? undefined : await inputOf(json);
+  const caller = callerOf(args);
   const access = accessOf(args);
   const core = startCore({
     ...access,
@@ -64,9 +69,9 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
     timeoutMs: timeoutOf(args),
   });
   try {
-    const wanted = { machine, name, input };
+    const wanted = { machine, name, input, caller };
     const result = await (args.has("local")
-      ? core.ask(machine, name, input, { consistency: "local" })
+      ? core.ask(machine, name, input, { ...caller, consistency: "local" })
       : queryOrCommand(core, wanted));
     const printed =
       result === undefined ? [] : JSON.stringify(toJson(result), null, args.has("json") ? 0 : 2).split("\n");
@@ -84,6 +89,12 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   }
 }
 
+/** The parser refuses an empty value, so a shell variable that is unset never makes this a call of the server. */
+function callerOf(args: Arguments): SubjectOption {
+  if (args.has("visitor")) return { subject: null };
+  return args.has("subject") ? subjectOption({ subject: args.text("subject") }) : {};
+}
+
 async function inputOf(json: string): Promise<unknown> {
   if (json === "-")
     return parseLines((await inputLines(MAX_INPUT_BYTES)).join("\n"), 1, "the input must be one JSON value");
@@ -96,8 +107,8 @@ async function inputOf(json: string): Promise<unknown> {
 }
 
 /** Conditional writes are sent as the clients send them, so that they also work on a machine that extends `kv`. */
-function execute(core: ClientCore, { machine, name, input }: Call): Promise<unknown> {
-  const send = (sent: unknown): Promise<unknown> => core.execute(machine, name, sent);
+function execute(core: ClientCore, { machine, name, input, caller }: Call): Promise<unknown> {
+  const send = (sent: unknown): Promise<unknown> => core.execute(machine, name, sent, caller);
   const isConditional = machine === "kv" && (name === "compareAndSet" || name === "transact");
   return isConditional ? sendNeverEarly(lowestVersion(name, input).input, send) : send(input);
 }
@@ -106,12 +117,12 @@ function execute(core: ClientCore, { machine, name, input }: Call): Promise<unkn
  * A name is either a query or a command, and trying it as a query changes nothing. An unknown query needs the right to
  * read the whole machine, so `Forbidden` can also mean that the name is a command.
  */
-async function queryOrCommand(core: ClientCore, { machine, name, input }: Call): Promise<unknown> {
+async function queryOrCommand(core: ClientCore, wanted: Call): Promise<unknown> {
   try {
-    return await core.ask(machine, name, input);
+    return await core.ask(wanted.machine, wanted.name, wanted.input, wanted.caller);
   } catch (error) {
     if (!hasCode(error, "UnknownCommand") && !hasCode(error, "Forbidden")) throw error;
-    return await execute(core, { machine, name, input }).catch((second: unknown) => {
+    return await execute(core, wanted).catch((second: unknown) => {
       throw hasCode(second, "UnknownCommand") ? error : bothRefusals(error, second);
     });
   }
