@@ -16,7 +16,8 @@ export const CENTRAL: readonly string[] = words(`kernel kernel/client kernel/con
 const FIRST_USE = "test/entry/first-use.test.ts";
 
 /** Prefixes of the suites that depend on the runtime. `test:full` runs the others on Bun and Deno too. */
-export const PORTABLE: readonly string[] = words(`adapters/socket.io-early-events. cli/kv. compat/stored-data.
+export const PORTABLE: readonly string[] = words(`adapters/socket.io-early-events. cli/export. cli/kv.
+  compat/export. compat/stored-data.
   entry/environment. entry/first-use. hosting/host/dead-process. hosting/host/exit-on-stop.
   hosting/http/keys-calls-and-watches. kernel/machine/checks. kernel/machine/handler-rules. kernel/machine/kept-globals.
   kernel/protocol/codec/values. kernel/storage/file/ kernel/util/crc32. services/edge/stored-answers.

@@ -1,5 +1,5 @@
 /**
- * `viewstamp snapshot`: saves, verifies, schedules and restores backups.
+ * `viewstamp snapshot`: saves, verifies, schedules, restores and exports backups.
  * @module
  */
 
@@ -28,6 +28,7 @@ import { stoppedDirectory, withDirectory } from "../by-directory.ts";
 import { type Command, jsonOption } from "../command.ts";
 import { clientOptions, clusterOption, dataOption, timeoutOption } from "../connection.ts";
 import { exitCode, UsageError } from "../exit-codes.ts";
+import { exporterOf } from "../export/export.ts";
 import { interruptible } from "../interruption.ts";
 import { machineOption, machinesOf } from "../machine-option.ts";
 import type { Backup } from "../offline/backup.ts";
@@ -39,8 +40,8 @@ import { schedule, scheduleOptions } from "./snapshot-schedule.ts";
 
 export const snapshot: Command = {
   name: "snapshot",
-  summary: "Save, verify or schedule backups, or create a new cluster from one",
-  positionals: ["save|verify|schedule|restore", "[FILE]"],
+  summary: "Save, verify, schedule or export backups, or create a new cluster from one",
+  positionals: ["save|verify|schedule|restore|export", "[FILE]"],
   expects: () => 2,
   options: clientOptions({
     cluster: {
@@ -74,6 +75,7 @@ export const snapshot: Command = {
         "restore: skip N log indexes so that fencing tokens are not reused " +
         "(default: 2^32 plus 1000 per second since the backup)",
     },
+    sqlite: { type: "string", value: "FILE", help: "export: the new SQLite file" },
     "timeout-ms": timeoutOption,
     json: jsonOption,
   }),
@@ -83,11 +85,13 @@ export const snapshot: Command = {
     "With --data DIR of a stopped node, save reads the files instead, whichever release wrote them, and changes none. " +
       "The copy of a cluster's member may be stale.",
     "verify reads all of FILE and checks every block. It needs no cluster. The exit code is 6 if FILE is corrupt " +
-      "or compressed. verify and restore cannot read standard input.",
+      "or compressed. verify, restore and export cannot read standard input.",
     "schedule takes a directory or s3://BUCKET/PREFIX in place of FILE, and runs until it is stopped. It saves, verifies " +
       "and stores a backup every --every-ms, then deletes all but the newest --keep of its own backups of this cluster. " +
       "Several processes with the same location elect one. It never restores.",
-    "verify and restore also take s3://BUCKET/KEY. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
+    "export writes each table of your machines, and the keys, from the backup FILE into a new SQLite file, and lists " +
+      "what it leaves out. It needs neither a cluster nor your code. The new file appears once it is complete, with mode 0600.",
+    "verify, restore and export also take s3://BUCKET/KEY. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.",
     "restore with --data DIR alone creates the directory of a single node, for open({ data: DIR }).",
     "restore creates a cluster with a new id, which refuses the old cluster's nodes and clients. Stop the old cluster " +
       "first. The nodes in --data start with the state; start the others with empty directories and they catch up. " +
@@ -110,6 +114,7 @@ const ACTIONS_OF: Readonly<Record<string, readonly string[]>> = {
   "timeout-ms": ["save", "schedule"],
   data: ["save", "schedule", "restore"],
   skip: ["restore"],
+  sqlite: ["export"],
   ...Object.fromEntries(Object.keys(scheduleOptions).map((name) => [name, ["schedule"]])),
 };
 
@@ -127,6 +132,7 @@ async function run(args: Arguments, terminal: Terminal): Promise<number> {
   if (action === "save") return await save(file, args, terminal);
   if (action === "schedule") return await schedule(file, await withDirectory(args, terminal), terminal);
   if (action === "restore") return await withBackup(file, args, terminal, restorerOf(args, terminal));
+  if (action === "export") return await withBackup(file, args, terminal, await exporterOf(args, terminal));
   return await withBackup(file, args, terminal, async (backup) => printVerified(file, backup, args, terminal));
 }
 
