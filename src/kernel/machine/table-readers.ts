@@ -11,7 +11,7 @@ import type { Rows, RowsWatcher } from "./table-rows.ts";
 /** One thing that a run has read. A `key` is in `low`, and is no array. */
 export interface Read<Query> extends KeyRange {
   readonly table: TableReaders<Query>;
-  readonly kind: "key" | "range" | "size" | "all";
+  readonly kind: "key" | "range" | "size" | "shape" | "all";
   /** An end of the range that does not belong to it. */
   except: Key | undefined;
   /** These are set while the read is in the table's ranges. */
@@ -38,6 +38,7 @@ export class TableReaders<Query> implements RowsWatcher {
   readonly #ofKey: Map<KeyPart, Set<Query>> = new Map();
   readonly #ofRange: KeyRanges<Read<Query>> = new KeyRanges();
   readonly #ofSize: Set<Query> = new Set();
+  readonly #ofShape: Set<Query> = new Set();
   readonly #ofAll: Set<Query> = new Set();
   /** The types of the keys that were read. A row with a key of another type would make those reads throw. */
   readonly #keyTypes: Set<string> = new Set();
@@ -50,6 +51,8 @@ export class TableReaders<Query> implements RowsWatcher {
   #shape: string | undefined;
   /** The last recording that has read this table whole, and so needs no other read of it. */
   #wholeIn: Read<Query>[] | undefined;
+  /** Likewise for its shape. */
+  #shapeIn: Read<Query>[] | undefined;
 
   constructor(owner: ReadersOwner<Query>, size: number) {
     this.#owner = owner;
@@ -61,7 +64,12 @@ export class TableReaders<Query> implements RowsWatcher {
   }
 
   usedBound(shape: string): void {
-    if (this.#owner.recording === undefined || this.#boundShapes.has(shape)) return;
+    const { recording } = this.#owner;
+    if (recording === undefined) return;
+    // A bound is checked even if its scan never begins, and so may be the run's only read of this table.
+    if (recording !== this.#shapeIn) this.#record("shape", undefined, undefined);
+    this.#shapeIn = recording;
+    if (this.#boundShapes.has(shape)) return;
     if (this.#boundShapes.size < MAX_SHAPES && shape.length <= MAX_SHAPE_LENGTH) this.#boundShapes.add(shape);
     else this.readAll();
   }
@@ -135,7 +143,7 @@ export class TableReaders<Query> implements RowsWatcher {
   }
 
   reportAll(): void {
-    for (const queries of [this.#ofSize, this.#ofAll, ...this.#ofKey.values()]) this.#report(queries);
+    for (const queries of [this.#ofSize, this.#ofShape, this.#ofAll, ...this.#ofKey.values()]) this.#report(queries);
     this.#ofKey.clear();
     this.#keyTypes.clear();
     this.#boundShapes.clear();
@@ -160,9 +168,13 @@ export class TableReaders<Query> implements RowsWatcher {
     this.remove(read, read.query!);
   }
 
+  #readersOf(kind: "size" | "shape" | "all"): Set<Query> {
+    return kind === "size" ? this.#ofSize : kind === "shape" ? this.#ofShape : this.#ofAll;
+  }
+
   add(read: Read<Query>, query: Query): void {
     if (read.kind === "key") this.#ofKey.getOrInsertComputed(read.low as KeyPart, () => new Set()).add(query);
-    else if (read.kind !== "range") (read.kind === "size" ? this.#ofSize : this.#ofAll).add(query);
+    else if (read.kind !== "range") this.#readersOf(read.kind).add(query);
     else {
       read.query = query;
       read.node = this.#ofRange.add(read, read);
@@ -172,7 +184,7 @@ export class TableReaders<Query> implements RowsWatcher {
   /** A write may have removed the read already. Call `prune` afterwards. */
   remove(read: Read<Query>, query: Query): void {
     if (read.kind === "key") this.#ofKey.get(read.low as KeyPart)?.delete(query);
-    else if (read.kind !== "range") (read.kind === "size" ? this.#ofSize : this.#ofAll).delete(query);
+    else if (read.kind !== "range") this.#readersOf(read.kind).delete(query);
     else if (read.node !== undefined) this.#ofRange.remove(read.node);
     read.node = undefined;
   }
