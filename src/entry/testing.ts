@@ -13,6 +13,7 @@
  * @module
  */
 
+import { ignoreDroppedPromises } from "../hosting/setup/dropped-promises.ts";
 import { AcceptedWrites } from "../kernel/client/accepted-writes.ts";
 import { typedClient } from "../kernel/client/connect.ts";
 import { PromiseClient } from "../kernel/client/core.ts";
@@ -128,6 +129,7 @@ export async function openTest<
   checkOption(typeof replay === "boolean", "replay", "true or false", replay);
   const called = { machines: calledMachines(machines), services: CLIENT_SERVICES, reservedSlots };
 
+  ignoreDroppedPromises();
   const { maxBodyBytes } = CORE_DEFAULTS;
   const checks = new MachineChecks(warn);
   const all = checkMachines([locks, kv, viewstampJobs, ...machines]).map((one) => checks.of(one));

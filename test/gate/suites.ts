@@ -20,6 +20,7 @@ export const PORTABLE: readonly string[] = words(`adapters/socket.io-early-event
   compat/export. compat/stored-data.
   entry/environment. entry/first-use. hosting/host/dead-process. hosting/host/exit-on-stop.
   hosting/http/keys-calls-and-watches. kernel/machine/checks. kernel/machine/handler-rules. kernel/machine/kept-globals.
+  kernel/machine/random-numbers. hosting/host/rejecting-schema.
   kernel/protocol/codec/values. kernel/storage/file/ kernel/util/crc32. services/edge/stored-answers.
   services/jobs/client. services/jobs/slots. services/jobs/stray-branch. services/jobs/worker. services/locks/cluster.
   services/locks/drop-in. transports/websocket`);

@@ -16,7 +16,7 @@ import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
 import { counterBy } from "./counter.ts";
 
-const MAX_GZIPPED_BYTES = 168_000;
+const MAX_GZIPPED_BYTES = 178_000;
 const PROGRAM = "test/kernel/counter.ts";
 
 const outfile = join(bundleFolder(), "counter.mjs");
@@ -39,10 +39,10 @@ function levelOf({ at, chunks }) {
 
 const statusesOf = (replicas) => Promise.all(replicas.map((replica) => replica.status()));
 
-test("the bundle has only the kernel, the memory transport and valibot", () => {
+test("the bundle has only the kernel, the memory transport, valibot and the cipher", () => {
   const others = Object.keys(metafile.inputs).filter((path) => !path.startsWith("src/kernel/"));
   const named = others.map((path) => /node_modules\/([^/]+)/.exec(path)?.[1] ?? path);
-  assert.equal([...new Set(named)].sort(), [PROGRAM, "transports/memory.ts", "valibot"]);
+  assert.equal([...new Set(named)].sort(), ["@noble", PROGRAM, "transports/memory.ts", "valibot"]);
 });
 
 test("a node of the kernel stays within its size", async () => {

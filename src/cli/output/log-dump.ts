@@ -6,12 +6,14 @@
 import { inspect } from "node:util";
 import { tryDecodeCall } from "../../kernel/machine/interceptor.ts";
 import type { Ballot } from "../../kernel/protocol/ballot.ts";
+import { seedIn } from "../../kernel/protocol/codec/seed-body.ts";
 import type { Entry } from "../../kernel/protocol/entry.ts";
 import type { MachineVersion } from "../../kernel/protocol/machine.ts";
 import { loggedCall } from "../../kernel/protocol/subject.ts";
 import type { View } from "../../kernel/protocol/view.ts";
 import { NOTE_NAME } from "../../kernel/storage/names.ts";
 import type { LogRecord } from "../../kernel/storage/records.ts";
+import { unlessThrown } from "../../kernel/util/unless-thrown.ts";
 import type { Piece } from "../offline/survey.ts";
 import { viewstampText } from "./log-report.ts";
 
@@ -147,6 +149,9 @@ function objectsOf(record: LogRecord): object[] {
     const call = logged && tryDecodeCall(logged.body);
     const by = logged?.subject ? { subject: logged.subject } : undefined;
     const known = call && { machine: call.machine, command: call.name, input: inspect(call.input, SHORT) };
-    return { kind: "entry", what: kind, ...entry, ...known, ...by, body: body.toBase64() };
+    // A dump may end up in a bug report, and the seed would tell its reader the cluster's next random numbers.
+    const isSecret = kind === "tick" && unlessThrown(() => seedIn(body)) !== undefined;
+    const content = isSecret ? { isSeed: true } : { body: body.toBase64() };
+    return { kind: "entry", what: kind, ...entry, ...known, ...by, ...content };
   });
 }

@@ -6,6 +6,7 @@
 import { inspect } from "node:util";
 import { workerData } from "node:worker_threads";
 import { webSocket } from "../../../transports/websocket.ts";
+import { noteSchemasOf } from "../../kernel/machine/asynchronous-input.ts";
 import { invalidOption } from "../../kernel/protocol/option-checks.ts";
 import { systemEnvironment } from "../../kernel/time/environment.ts";
 import { type AppHooks, calledMachines } from "../../services/app/app.ts";
@@ -13,6 +14,7 @@ import { AppShutdown } from "../../services/app/shutdown.ts";
 import { APP_OPTION_NAMES, makeApp } from "../setup/app-client.ts";
 import { originsBehind } from "../setup/app-environment.ts";
 import { withVariablesNamed } from "../setup/blame.ts";
+import { ignoreDroppedPromises } from "../setup/dropped-promises.ts";
 import type { OpenOptions } from "../setup/open-options.ts";
 import { watchReloads } from "./advice.ts";
 import type { NodeSettings, Takeover } from "./contract.ts";
@@ -64,6 +66,9 @@ async function handleFor(
   const client = { ...picked(options, APP_OPTION_NAMES), transport };
   const clientHandle = (): Handle => ({ ...makeApp(client, undefined, hooks), node: undefined });
   if (settings === undefined) return clientHandle();
+  // The node may run in another thread, but ends with this one, in which the handle checks its input.
+  for (const machine of options.machines ?? []) noteSchemasOf(machine);
+  ignoreDroppedPromises();
   if (options.create === false && mayBeNode(settings))
     requireData(settings.data, "create: false (VIEWSTAMP_NO_CREATE)");
   const warn = (text: string): void => reporterOf(options.observer)({ event: "warning", text });

@@ -1,6 +1,6 @@
 /**
  * What a node needs from its runtime and has to load asynchronously: cryptography, and the limit on open files.
- * It also takes the runtime's checksum function.
+ * It also takes the runtime's checksum function, and its hook for promises.
  * @module
  */
 
@@ -9,6 +9,7 @@ import { parseSecrets, type Secrets } from "../../kernel/auth/secrets.ts";
 import { makeSecurity, type Security } from "../../kernel/auth/security.ts";
 import type { Host } from "../../kernel/replica/setup/host.ts";
 import { offerNativeCrc32 } from "../../kernel/util/crc32.ts";
+import { ignoreDroppedPromises } from "./dropped-promises.ts";
 import { maxOpenFiles } from "./open-files.ts";
 import { hostUptime } from "./uptime.ts";
 import { verifyCredential } from "./verify-credential.ts";
@@ -32,6 +33,7 @@ export async function loadPlatform(
   const security = secrets && (await loadSecurity(secrets, allowAnonymous === true));
   const nativeCrc32 = globalThis.process?.getBuiltinModule?.("node:zlib")?.crc32;
   if (nativeCrc32 !== undefined) offerNativeCrc32(nativeCrc32);
+  ignoreDroppedPromises();
   return { security, maxOpenFiles: await maxOpenFiles(), uptime: hostUptime() };
 }
 

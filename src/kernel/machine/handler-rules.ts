@@ -16,6 +16,10 @@ export interface HandlerRules extends Keeping {
   readonly undoesMaps: boolean;
   /** Such a state may also have fields that hold a number, a string, a boolean or a bigint. */
   readonly undoesScalars: boolean;
+  /** Its fields may hold any primitive. */
+  readonly undoesPrimitives: boolean;
+  /** Random numbers come from the log's secret seed, and so does `crypto.randomUUID()`. */
+  readonly usesSeed: boolean;
   /** A scan refuses a bound or a cursor that does not fit the keys. A query does so at any level. */
   readonly checksBounds: boolean;
 }
@@ -32,6 +36,8 @@ export function rulesAt(level: number): HandlerRules {
     reachesLibraries: level >= FEATURE_LEVELS.keptGlobals,
     undoesMaps: level >= FEATURE_LEVELS.undoOfMaps,
     undoesScalars: level >= FEATURE_LEVELS.undoOfScalars,
+    undoesPrimitives: level >= FEATURE_LEVELS.undoOfPrimitives,
+    usesSeed: level >= FEATURE_LEVELS.secretSeeds,
     checksBounds: level >= FEATURE_LEVELS.checkedBounds,
   });
 }

@@ -22,6 +22,11 @@ const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 30_000;
 const MAX_MESSAGE_LENGTH = 200;
 
+/** How long to wait before a tick is tried again, after this many earlier retries. */
+export function retryDelayMs(retries: number): number {
+  return backoffMs(FIRST_RETRY_MS, retries, { maxMs: MAX_RETRY_MS });
+}
+
 interface Failure {
   /** The number of failures since the hook last returned. */
   readonly count: number;
@@ -52,7 +57,7 @@ export class HookFailures {
   /** How long to wait after the last tick before the next one; `undefined` unless `tick` is failing. */
   get tickDelayMs(): number | undefined {
     const failure = this.#failures.get("tick");
-    return failure && backoffMs(FIRST_RETRY_MS, failure.count - 1, { maxMs: MAX_RETRY_MS });
+    return failure && retryDelayMs(failure.count - 1);
   }
 
   problem(machine: string, hidesErrors: boolean): string | undefined {

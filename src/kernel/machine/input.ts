@@ -42,6 +42,20 @@ export const ASYNCHRONOUS: InputIssue = {
 
 const shortcuts: WeakMap<Schema, (input: unknown) => boolean> = new WeakMap();
 
+/** Runs something that calls the functions of a schema. It must return its result, and throw what it throws. */
+export type ParseGuard = <Result>(schema: Schema, parse: () => Result) => Result;
+
+let guard: ParseGuard = (_schema, parse) => parse();
+
+/** For the whole process, because a client's check of its input could also end a node that runs beside it. */
+export function guardParsing(own: ParseGuard): void {
+  guard = own;
+}
+
+export function guardedParse<Result>(schema: Schema, parse: () => Result): Result {
+  return guard(schema, parse);
+}
+
 /**
  * Lets the most common inputs of a built-in call skip their schema, which takes longer than the call itself. `isValid`
  * may return true only for an input that the schema accepts and returns unchanged, apart from the order of its fields.
@@ -61,7 +75,12 @@ export function parseInput(schema: Schema, input: unknown): ParsedInput {
 
 /** `parseInput` without a shortcut. */
 export function parseInFull(schema: Schema, input: unknown, describe?: typeof messageOf): ParsedInput {
-  if (!isValibot(schema)) return parseStandard(schema, input);
+  return guard(schema, () =>
+    isValibot(schema) ? parseValibot(schema, input, describe) : parseStandard(schema, input),
+  );
+}
+
+function parseValibot(schema: Schema, input: unknown, describe: typeof messageOf | undefined): ParsedInput {
   const result = safeParse(schema as GenericSchema, input, { abortEarly: true, abortPipeEarly: true });
   if (result.success) return { value: result.output };
   const [issue] = result.issues;
@@ -96,7 +115,7 @@ function parseStandard(schema: Schema, input: unknown): ParsedInput {
 /** Parses input that is not in the log, and so also refuses it where a valibot schema turns out to be asynchronous. */
 export function parseNewInput(schema: Schema, input: unknown): ParsedInput {
   if (shortcuts.get(schema)?.(input) === true) return { value: input };
-  return isValibot(schema) && reachesPromise(schema, input)
+  return isValibot(schema) && guard(schema, () => reachesPromise(schema, input))
     ? { issue: ASYNCHRONOUS }
     : parseInFull(schema, input, messageOf);
 }

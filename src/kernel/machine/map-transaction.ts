@@ -1,8 +1,9 @@
 /**
- * Undoes a failed step of a machine that has its own `snapshot`, if its state consists of `VersionedMap`s and scalars.
+ * Undoes a failed step of a machine that has its own `snapshot`, if its state consists of `VersionedMap`s and primitives.
  * @module
  */
 import { isBareMap, Recording } from "../util/versioned-map.ts";
+import type { HandlerRules } from "./handler-rules.ts";
 import { kindOf } from "./plain/data.ts";
 
 type Field = readonly [PropertyKey, PropertyDescriptor];
@@ -17,11 +18,11 @@ export class MapTransaction {
    * `undefined` if any part of the state is something else, because undoing the rest would leave a state that the
    * handler never made.
    */
-  static begin(state: object, undoesScalars: boolean): MapTransaction | undefined {
+  static begin(state: object, rules: HandlerRules): MapTransaction | undefined {
     if (isBareMap(state)) return new MapTransaction(state, [], [state]);
     if (kindOf(state) !== "Object") return undefined;
     const fields = fieldsOf(state);
-    const maps: unknown[] = fields.map(([, { value }]) => value).filter((value) => !(undoesScalars && isScalar(value)));
+    const maps: unknown[] = fields.filter(([, field]) => !isPlainField(field, rules)).map(([, { value }]) => value);
     return maps.length > 0 && maps.every(isBareMap) ? new MapTransaction(state, fields, maps) : undefined;
   }
 
@@ -53,10 +54,11 @@ export class MapTransaction {
   }
 }
 
-/** Not `null` or `undefined`: such a field may be a cache, which holds an object on some replicas only. */
-function isScalar(value: unknown): boolean {
-  const type = typeof value;
-  return type === "number" || type === "string" || type === "boolean" || type === "bigint";
+/** A getter is no plain field, because it may keep its value anywhere. */
+function isPlainField(field: PropertyDescriptor, { undoesScalars, undoesPrimitives }: HandlerRules): boolean {
+  if (undoesPrimitives) return "value" in field && Object(field.value) !== field.value;
+  const type = typeof field.value;
+  return undoesScalars && (type === "number" || type === "string" || type === "boolean" || type === "bigint");
 }
 
 function fieldsOf(state: object): Field[] {

@@ -1,6 +1,6 @@
 /**
- * The read sets of one machine's live queries (docs/internals/machines.md#live-queries). Only a primary has them, and
- * nothing here reaches a reply, the log or a snapshot.
+ * The read sets of one machine's live queries (docs/internals/machines.md#live-queries), which only a primary has, and
+ * of its deadline hooks. Nothing here reaches a reply, the log or a snapshot.
  * @module
  */
 import type { ReadExtent, ReadIndex } from "../protocol/machine.ts";
@@ -31,15 +31,19 @@ interface Watched<Query> {
 export class TableReadIndex<Query> implements ReadIndex<Query>, ReadersOwner<Query> {
   recording: Read<Query>[] | undefined;
   readonly stale: Set<Query> = new Set();
+  /** Of the live queries alone. */
   bytes = 0;
+  isClosed = false;
   readonly #machine: Pick<MachineInstance, "tables">;
   readonly #sets: Map<Query, ReadSet<Query>> = new Map();
+  /** The stand-in of each hook among the queries. */
+  readonly #hooks: Map<string, Query> = new Map();
   #watched: Watched<Query> | undefined;
   #recorded: readonly Read<Query>[] = [];
 
   constructor(machine: Pick<MachineInstance, "tables">) {
     this.#machine = machine;
-    this.#follow();
+    this.follow();
   }
 
   get hasTables(): boolean {
@@ -56,9 +60,35 @@ export class TableReadIndex<Query> implements ReadIndex<Query>, ReadersOwner<Que
   }
 
   keep(query: Query, maxBytes: number): ReadExtent {
-    const old = this.#unregister(query);
-    let reads = this.#recorded;
+    this.bytes -= this.#sets.get(query)?.bytes ?? 0;
+    const { reads, bytes } = this.#register(query, this.#recorded, maxBytes);
     this.#recorded = [];
+    this.bytes += bytes;
+    return reads.length === 0 ? "nothing" : reads.some(isWhole) ? "whole" : "part";
+  }
+
+  /** `record` and `keep` for a hook, which may run between those of a query. It must directly follow `isCurrent`. */
+  recordHook<Result>(hook: string, run: () => Result): Result {
+    const standIn = this.#hooks.getOrInsertComputed(hook, () => ({}) as Query);
+    const reads = (this.recording = []);
+    try {
+      return run();
+    } finally {
+      this.recording = undefined;
+      this.#register(standIn, reads, MAX_SET_BYTES);
+    }
+  }
+
+  /** Whether nothing that the hook has read has been written since its `recordHook`. */
+  isCurrent(hook: string): boolean {
+    this.follow();
+    const standIn = this.#hooks.get(hook);
+    return standIn !== undefined && !this.stale.has(standIn);
+  }
+
+  #register(query: Query, recorded: readonly Read<Query>[], maxBytes: number): ReadSet<Query> {
+    const old = this.#unregister(query);
+    let reads = recorded;
     let bytes = bytesOf(reads);
     const isTooLarge = bytes > Math.min(MAX_SET_BYTES, maxBytes + (old?.bytes ?? 0));
     if (isTooLarge || reads.some(isWhole)) {
@@ -67,24 +97,39 @@ export class TableReadIndex<Query> implements ReadIndex<Query>, ReadersOwner<Que
     }
     for (const read of reads) read.table.add(detached(read), query);
     for (const read of old?.reads ?? []) read.table.prune(read);
-    this.#sets.set(query, { reads, bytes });
-    this.bytes += bytes;
-    return reads.length === 0 ? "nothing" : reads.some(isWhole) ? "whole" : "part";
+    const set = { reads, bytes };
+    this.#sets.set(query, set);
+    return set;
   }
 
   delete(query: Query): void {
+    this.bytes -= this.#sets.get(query)?.bytes ?? 0;
+    this.#forget(query);
+  }
+
+  #forget(query: Query): void {
     for (const read of this.#unregister(query)?.reads ?? []) read.table.prune(read);
     this.#sets.delete(query);
   }
 
   collect(visit: (query: Query) => void): void {
-    this.#follow();
+    this.follow();
     if (this.stale.size === 0) return;
+    for (const [hook, standIn] of this.#hooks) {
+      if (!this.stale.has(standIn)) continue;
+      this.#forget(standIn);
+      this.#hooks.delete(hook);
+    }
     for (const query of this.stale) visit(query);
     this.stale.clear();
   }
 
   close(): void {
+    this.isClosed = true;
+    this.#unwatch();
+  }
+
+  #unwatch(): void {
     if (this.#watched === undefined) return;
     this.#watched.state.onView = undefined;
     for (const { rows } of this.#watched.stored) rows.watcher = undefined;
@@ -96,18 +141,17 @@ export class TableReadIndex<Query> implements ReadIndex<Query>, ReadersOwner<Que
     if (set === undefined) return undefined;
     this.stale.delete(query);
     for (const read of set.reads) read.table.remove(read, query);
-    this.bytes -= set.bytes;
     return set;
   }
 
   /** Catches up with the changes that no table reports. */
-  #follow(): void {
+  follow(): void {
     const watched = this.#watched;
     const state = this.#machine.tables;
     if (watched === undefined ? state === undefined : state === watched.state && this.#update(watched)) return;
     // A restore or a migration has replaced the state, or a command has added or removed a field.
     if (watched !== undefined) for (const query of this.#sets.keys()) this.stale.add(query);
-    this.close();
+    this.#unwatch();
     if (state === undefined || !isWatchable(state)) return;
     const fields = new FieldReaders(this, state);
     this.#watched = { state, fields, stored: state.stored };

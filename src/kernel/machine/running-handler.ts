@@ -27,7 +27,9 @@ export interface RunningHandler {
   /** The function of an index is running. */
   isIndexing: boolean;
   /** The cluster's values for the `Math.random` and `Date.now` that a library has kept, if it gets them. */
-  keptGlobals: { readonly date: () => number | undefined; readonly random: (() => number) | undefined } | undefined;
+  keptGlobals:
+    | { readonly date: () => number | undefined; readonly random: (() => number | undefined) | undefined }
+    | undefined;
 }
 
 const KEY = /* @__PURE__ */ Symbol.for("viewstamp.runningHandler");

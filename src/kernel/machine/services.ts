@@ -53,13 +53,19 @@ export interface QuotaSource {
 
 /** Serves the machines whose definition has `queues`. */
 export interface Outboxes {
-  open(machines: Participants, queues: readonly string[], step: "command" | "tick"): Outbox;
-  /**
-   * Ticks pass the quota, and one that failed halfway would lose what it has added. If the next tick must therefore
-   * wait, this completes the sentence "the ticks wait …".
-   */
-  whyTicksWait(machines: Participants, queues: readonly string[]): string | undefined;
+  open(machines: Participants, queues: readonly string[], step: OutboxStep): Outbox;
+  /** Whether a new job would find any of these queues full. */
+  isAnyFull(machines: Participants, queues: readonly string[]): boolean;
+  /** Completes the sentence "the ticks wait …". */
+  readonly whyTicksWait: string;
 }
+
+/**
+ * What a full queue does to a step. A `command` gets an error. An `undoableTick` is refused as a whole, and a
+ * `lastingTick` adds its jobs all the same, because it would keep its changes and lose its jobs. A `heldTick`, of the
+ * feature levels before `triedTicks`, does not run while any of its machine's queues is full.
+ */
+export type OutboxStep = "command" | "undoableTick" | "lastingTick" | "heldTick";
 
 /** Collects the calls of `ctx.addJob` in one step. */
 export interface Outbox {
@@ -67,6 +73,10 @@ export interface Outbox {
   passesQuota: boolean;
   /** What the step has added so far; `undefined` if nothing. */
   readonly additions: CallAccess["additions"];
+  /** Set once a tick has met a full queue. It tells whether that queue is still full, also after the step. */
+  readonly isStillFull: (() => boolean) | undefined;
+  /** Whether the step must be undone for that, even if its handler has caught the error. */
+  readonly isRefused: boolean;
   /** Changes no state. A limit throws `MachineError`; any other error is a mistake in the machine. */
   add(queue: string, data: unknown, options: object | undefined): void;
   /** Stores the additions of a step that has succeeded. Returns the step's `own` notices, and those that this causes. */

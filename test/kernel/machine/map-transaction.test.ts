@@ -139,6 +139,16 @@ test("numbers, strings and the like beside the maps are kept at level 7, and und
     }
 });
 
+test("a field with any other primitive turns the undo off at level 8, and is undone itself from level 9", () => {
+  for (const level of [8, 9])
+    for (const banner of [null, undefined, Symbol("none")])
+      for (const way of ["command", "tick", "sessionEnded"]) {
+        const state = { cents: new VersionedMap(), banner };
+        bank(state, level).run((given) => [Object.assign(given, { banner: {} }).cents.set("ada", 70), refuse()], way);
+        assert.equal([state.cents.size, state.banner], level === 8 ? [1, {}] : [0, banner], `${way} at level ${level}`);
+      }
+});
+
 test("a state with any other part is not undone in part", () => {
   class Counted extends VersionedMap {}
   class Bank {
@@ -146,8 +156,7 @@ test("a state with any other part is not undone in part", () => {
   }
   const states = [
     { cents: new VersionedMap(), totals: [0] },
-    { cents: new VersionedMap(), cache: undefined },
-    { cents: new VersionedMap(), cache: null },
+    Object.defineProperty({ cents: new VersionedMap() }, "total", { get: () => 0, enumerable: true }),
     { cents: new Counted() },
     { cents: Object.assign(new VersionedMap(), { total: 0 }) },
     new Bank(),

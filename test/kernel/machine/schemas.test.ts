@@ -73,6 +73,8 @@ test("clients get their types from zod and arktype", async () => {
 // The compiler refuses these; JavaScript does not.
 const never = (async () => false) as never;
 const promising = (() => Promise.resolve(false)) as never;
+const nesting = () => ({ list: [Promise.resolve(1)] });
+const storing = ({ dataset }) => void (dataset.value = Promise.resolve(1));
 const pair = v.object({ a: v.string() });
 const isEmpty = (text: string) => text === "";
 const unchecked = v.pipe(v.string(), v.check(promising));
@@ -114,6 +116,11 @@ for (const [what, schema, input] of [
   ["a narrow after a morph", type("string.numeric.parse").narrow(never), "1"],
   ["a filter before a morph", type("string.numeric.parse").filter(never), "1"],
   ["a nested morph of arktype", type({ a: type("string").pipe(promising as () => unknown) }), { a: "x" }],
+  ["a promise inside the result of a transform", v.pipe(v.string(), v.transform(nesting)), "x"],
+  ["an async default", v.object({ a: v.optional(v.any(), never) }), {}],
+  ["an async fallback", v.fallback(v.number(), never), "x"],
+  ["an async reviver", v.pipe(v.string(), v.parseJson({ reviver: never })), "[1]"],
+  ["a raw check that stores a promise", v.pipe(v.string(), v.rawCheck(storing)), "x"],
   ["a nested overwrite of zod", z.map(z.string(), z.string().overwrite(never)), new Map([["a", "x"]])],
 ] as const) {
   test(`${what} is refused before the log and in a query, and replays as it was answered`, () => {

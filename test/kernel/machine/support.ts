@@ -18,6 +18,7 @@ export class Host {
   now = 1000;
   seqno = 0;
   calendarOffset: number | undefined;
+  seed: Uint8Array | undefined;
   /** The digests of what users' handlers have written. */
   writes: number[] = [];
   notices: { session: SessionId; machine: string; value: unknown }[] = [];
@@ -27,9 +28,9 @@ export class Host {
   }
 
   context(): EntryContext {
-    const { now, calendarOffset } = this;
+    const { now, calendarOffset, seed } = this;
     const onWrite = (digest: number) => void this.writes.push(digest);
-    return { now, calendarOffset, viewstamp: { vid: 1, seqno: ++this.seqno }, onWrite };
+    return { now, calendarOffset, seed, viewstamp: { vid: 1, seqno: ++this.seqno }, onWrite };
   }
 
   run(machine: string, name: string, input?: unknown, session: SessionId = SESSION): CallReply {

@@ -131,13 +131,13 @@ test("both backups diverge: the cluster keeps serving in the same view, and they
   world.run(500);
   assert.equal(counts(), [3, 3, 3]);
   assert.equal(status("b").divergence, {
-    seqno: 2,
+    seqno: 3,
     runtime: "test",
     expectedRuntime: "test",
     repaired: true,
     count: 1,
     suspects: ["stock.add"],
-    firstSeqno: 2,
+    firstSeqno: 3,
   });
   assert.equal([status("a").divergence, status("a").vid, status("b").trouble], [undefined, 1, ""]);
 });
@@ -149,7 +149,7 @@ test("a diverged backup names the command at fault among others, before and afte
     build("c").factor = 2;
     burst(Array.from({ length: 8 }, (_, at) => (at === position ? "add" : "peek")));
     world.run(300);
-    const sentence = `The first difference is in stock.add, at log index ${position + 2}.`;
+    const sentence = `The first difference is in stock.add, at log index ${position + 3}.`;
     assert.match(status("c").trouble, sentence);
     world.drop = () => false;
     world.until("c is repaired", () => !world.node("c").core.isDiverged, 5000);
@@ -258,7 +258,7 @@ test("every replay differs: nothing is served or changed, and the old program fi
   world.run(5000);
   assert.equal([primary(), status("a").vid, data()], [undefined, vid, before]);
   assert.is(answers(world, "b", "answer").length, 0);
-  assert.match(status(leader).trouble, /serves nothing.*--accept-results-through 2/);
+  assert.match(status(leader).trouble, /serves nothing.*--accept-results-through 3/);
   world.client(leader, { type: "open", xid: 1, ttlMs: 1000 });
   assert.match(answer(world, leader, "declined").text, "no member that is up has the served results");
   restartAll({});
@@ -345,7 +345,7 @@ for (const [what, backups, old, laterCommands, reports] of [
   });
 
 test("acceptResultsThrough accepts the new results, and a later edit is noticed all the same", () => {
-  const { world, add, restartAll, primary, serves, counts } = cluster({ acceptResultsThrough: 2 });
+  const { world, add, restartAll, primary, serves, counts } = cluster({ acceptResultsThrough: 3 });
   add(3, 300);
   restartAll(ALL_EDITED);
   serves();

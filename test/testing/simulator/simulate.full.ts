@@ -168,7 +168,6 @@ const reads: Readonly<Record<string, () => unknown>> = {
   "process.hrtime()": () => process.hrtime(),
   "process.hrtime.bigint()": () => process.hrtime.bigint(),
   "process.uptime()": () => process.uptime(),
-  "crypto.randomUUID()": () => crypto.randomUUID(),
   "crypto.getRandomValues()": () => crypto.getRandomValues(new Uint8Array(4)),
   "setTimeout()": () => void setTimeout(() => {}, 0),
   "String.prototype.localeCompare()": () => "a".localeCompare("b"),
@@ -199,6 +198,7 @@ const replicated: Readonly<Record<string, () => unknown>> = {
   "Date.now()": () => Date.now(),
   "new Date()": () => new Date().toISOString(),
   "Math.random()": () => Math.random(),
+  "crypto.randomUUID()": () => crypto.randomUUID(),
 };
 
 for (const [what, read] of Object.entries(replicated)) {

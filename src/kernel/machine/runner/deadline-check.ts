@@ -2,9 +2,8 @@
  * Notices a deadline that will never come because it is a date. It changes no result.
  * @module
  */
+import type { DeadlineHook } from "./deadlines.ts";
 import type { Faults } from "./faults.ts";
-
-type DeadlineHook = "deadline" | "calendarDeadline";
 
 const YEAR_MS = 365 * 24 * 3_600_000;
 

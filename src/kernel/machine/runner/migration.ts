@@ -32,7 +32,7 @@ export function initialState(
   rules: HandlerRules,
   context?: EntryContext,
 ): object | undefined {
-  const how = machine.building(rules, context ? occasionOf(context) : machine.atOrigin);
+  const how = machine.building(rules, context ? occasionOf(machine, context) : machine.atOrigin);
   return machine.faults.guard("init", undefined, () => emptyState(machine.partsOf(version), how));
 }
 
@@ -44,7 +44,7 @@ export function upgradedState(
   context?: EntryContext,
 ): object | undefined {
   const { parts, state } = machine;
-  const how = machine.building(rules, context ? occasionOf(context) : machine.atOrigin);
+  const how = machine.building(rules, context ? occasionOf(machine, context) : machine.atOrigin);
   const migrated = migrate(machine, version, how, () => (machine.isUsers ? underRules(parts, state, rules) : state));
   if (migrated === undefined || version === parts.version) return migrated;
   const { faults, drafts } = machine;

@@ -33,9 +33,11 @@ export class Additions {
   #groupCounts: Map<string, number> | undefined;
   #newQueues = 0;
   #usedParts: Set<number> | undefined;
+  readonly #passesLimits: boolean;
 
-  constructor(tables: Tables) {
+  constructor(tables: Tables, passesLimits: boolean = false) {
     this.#tables = tables;
+    this.#passesLimits = passesLimits;
   }
 
   /** Checks one more job, which has passed `addSchema`. It changes no table. @throws {MachineError} */
@@ -47,6 +49,13 @@ export class Additions {
     const data = checkData(input.data);
     if (input.parts !== undefined)
       checkParts(tables, input.queue, input.parts, input.data, (this.#usedParts ??= new Set()));
+    this.#counts.set(input.queue, this.#passesLimits ? 0 : this.#countWithinLimits(input));
+    this.#jobs.push({ input, data });
+  }
+
+  /** The queue's new entry in `#counts`. @throws {MachineError} */
+  #countWithinLimits(input: AddInput): number {
+    const tables = this.#tables;
     const queue = tables.queues.get(input.queue);
     const earlier = this.#counts.get(input.queue);
     if (queue === undefined && earlier === undefined) {
@@ -58,8 +67,7 @@ export class Additions {
     if (max !== undefined && isNew(tables, input) && queue!.pending + ++count > max)
       throw refusal({ code: "QueueFull", queue: input.queue, max });
     if (queue !== undefined) this.#countInGroup(queue, input);
-    this.#counts.set(input.queue, count);
-    this.#jobs.push({ input, data });
+    return count;
   }
 
   #countInGroup(queue: JobQueue, input: AddInput): void {

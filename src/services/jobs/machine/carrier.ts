@@ -27,7 +27,8 @@ export interface PendingCall {
 export interface JobOperations {
   /** The job as the schema of `add` returns it. @throws {ViewstampError} `InvalidInput` */
   parse(job: unknown): unknown;
-  pending(): PendingJobs;
+  /** With `passesLimits`, the jobs are accepted although a queue is full, or there are too many queues. */
+  pending(passesLimits?: boolean): PendingJobs;
   /** Changes nothing, and returns the function that finishes the job, which cannot fail. @throws {MachineError} */
   completion(session: SessionId, outcome: unknown): (ctx: CommandContext) => void;
   /** `undefined` before version 7. */

@@ -23,8 +23,8 @@ import { completeAttempt, heldJob } from "./workers/attempts.ts";
 export function operationsOf(tables: Tables, rules: JobsRules): JobOperations {
   return {
     parse: (job) => parse(job, rules),
-    pending() {
-      const additions = new Additions(tables);
+    pending(passesLimits) {
+      const additions = new Additions(tables, passesLimits);
       return {
         add: (job: AddInput) => additions.add(job),
         insert: (ctx) => execute(tables, ctx, rules, (execution) => additions.insert(execution)),

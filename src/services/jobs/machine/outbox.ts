@@ -5,11 +5,12 @@
  */
 
 import type { Participant, Participants } from "../../../kernel/machine/participants.ts";
-import type { Outbox, Outboxes } from "../../../kernel/machine/services.ts";
+import type { Outbox, Outboxes, OutboxStep } from "../../../kernel/machine/services.ts";
 import { decodeValue, encodeValue } from "../../../kernel/protocol/codec/values.ts";
 import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { EntryContext, Notice } from "../../../kernel/protocol/machine.ts";
 import { markOf } from "./buffer-marks.ts";
+import type { AddInput } from "./calls.ts";
 import { JOB_CARRIER, type JobOperations, type PendingJobs } from "./carrier.ts";
 import { JOB_LEVELS } from "./levels.ts";
 import { type AddedJobs, ANY_QUEUE } from "./quota/figures.ts";
@@ -21,19 +22,24 @@ export const MAX_BACKLOG_BYTES: number = 8 * 1024 * 1024;
 
 export const JOB_OUTBOXES: Outboxes = {
   open: (machines, queues, step) => new JobOutbox(machines, queues, step),
-  whyTicksWait: (machines, queues) =>
-    lacksQuota(machines, queues) ? "until its queues have room for more jobs; start more workers" : undefined,
+  isAnyFull: (machines, queues) =>
+    queues.some((queue) => isAtLimit(machines, { queue })) || isBacklogOfTicksFull(machines, queues),
+  whyTicksWait: "until its queues have room for more jobs; start more workers",
 };
 
-/** Whether a machine's next tick must wait until its queues have free quota. */
-function lacksQuota(machines: Participants, queues: readonly string[]): boolean {
-  const jobs = machines.participant(JOB_CARRIER)?.operations;
+function isAtLimit(machines: Participants, job: Partial<AddInput>): boolean {
   try {
-    for (const queue of queues) jobs?.pending().add({ queue });
+    machines.participant(JOB_CARRIER)?.operations.pending().add(job);
+    return false;
   } catch (error) {
     if (error instanceof MachineError) return true;
     throw error;
   }
+}
+
+/** Ticks pass the quota, so this bounds their jobs. */
+function isBacklogOfTicksFull(machines: Participants, queues: readonly string[]): boolean {
+  const jobs = machines.participant(JOB_CARRIER)?.operations;
   return isBacklogFull(machines, queues, machines.hasLevel(JOB_LEVELS.shortages) ? jobs?.maxBacklogBytes() : undefined);
 }
 
@@ -44,23 +50,28 @@ function isBacklogFull(machines: Participants, queues: readonly string[], maxByt
 
 class JobOutbox implements Outbox {
   passesQuota = false;
+  isStillFull: (() => boolean) | undefined;
+  readonly #step: OutboxStep;
   readonly #addsTo: string[] = [];
   #keepsIds = false;
   readonly #machines: Participants;
   readonly #queues: readonly string[];
   readonly #jobs: Participant<JobOperations> | undefined;
   readonly #added: { readonly encoded: Uint8Array; readonly pending: PendingJobs }[] = [];
-  /**
-   * A tick that throws keeps its changes and loses its jobs, and has no caller to tell. So the next tick waits instead.
-   */
+  /** A tick has no caller to tell, so it may add any number of jobs, and the next tick waits instead. */
   readonly #isBounded: boolean;
   #bytes = 0;
 
-  constructor(machines: Participants, queues: readonly string[], step: "command" | "tick") {
+  constructor(machines: Participants, queues: readonly string[], step: OutboxStep) {
+    this.#step = step;
     this.#isBounded = step === "command" || !machines.hasLevel(JOB_LEVELS.shortages);
     this.#machines = machines;
     this.#queues = queues;
     this.#jobs = machines.participant(JOB_CARRIER);
+  }
+
+  get isRefused(): boolean {
+    return this.isStillFull !== undefined && this.#step === "undoableTick";
   }
 
   get additions(): AddedJobs | undefined {
@@ -84,14 +95,26 @@ class JobOutbox implements Outbox {
     if (isTooMuch && this.#isBounded)
       throw new MachineError("TooManyJobs", { max: MAX_JOBS_PER_STEP, maxBytes: MAX_JOB_BYTES_PER_STEP });
     const { operations } = this.#jobs;
-    // Each job is checked alone, against the queue as the step found it, so a queue never fills halfway through a step.
-    const pending = operations.pending();
     // The job is a copy, because the handler may go on to change its data.
-    pending.add(operations.parse(decodeValue(encoded)));
+    const parsed = operations.parse(decodeValue(encoded));
+    const isTried = this.#step === "undoableTick" || this.#step === "lastingTick";
+    // Each job is checked alone, against the queue as the step found it, so a queue never fills halfway through a step.
+    const pending = operations.pending(isTried);
+    pending.add(parsed);
+    if (isTried) this.isStillFull ??= this.#shortageOf(parsed as AddInput);
+    if (this.isRefused) throw new Error("a queue is full, so this tick is undone, and runs again when there is room");
     this.#added.push({ encoded, pending });
     this.#bytes += encoded.length;
     if (!this.#addsTo.includes(queue)) this.#addsTo.push(queue);
     this.#keepsIds ||= job["id"] !== undefined;
+  }
+
+  /** The result keeps neither the job's data nor this outbox in memory. */
+  #shortageOf({ queue, id, group, debounce }: AddInput): (() => boolean) | undefined {
+    const [machines, queues] = [this.#machines, this.#queues];
+    const job = { queue, id, group, debounce };
+    const isFull = (): boolean => isAtLimit(machines, job) || isBacklogOfTicksFull(machines, queues);
+    return isFull() ? isFull : undefined;
   }
 
   insert(context: EntryContext, own: readonly Notice[]): readonly Notice[] {

@@ -1,0 +1,61 @@
+/**
+ * Calls one machine's `deadline` and `calendarDeadline`. A node asks for them around every command, so with tables each
+ * result is kept until something that the hook has read is written.
+ * @module
+ */
+import type { EntryContext } from "../../protocol/machine.ts";
+import type { HandlerRules } from "../handler-rules.ts";
+import type { Parts } from "../parts.ts";
+import { TableReadIndex } from "../read-index.ts";
+import type { MachineInstance } from "./instance.ts";
+import { occasionOf, runReadingHook } from "./steps.ts";
+
+export type DeadlineHook = "deadline" | "calendarDeadline";
+
+interface Kept {
+  readonly parts: Parts;
+  readonly rules: HandlerRules;
+  readonly result: unknown;
+}
+
+export class DeadlineCache {
+  readonly #machine: MachineInstance;
+  readonly #kept: Map<DeadlineHook, Kept> = new Map();
+  /** A table reports to one index only, so the live queries of a primary share this one. */
+  #reads: TableReadIndex<unknown> | undefined;
+
+  constructor(machine: MachineInstance) {
+    this.#machine = machine;
+  }
+
+  /** See `MachineUpdates.readIndex`. */
+  openReadIndex<Query>(): TableReadIndex<Query> {
+    this.#reads?.close();
+    const reads = new TableReadIndex<Query>(this.#machine);
+    this.#reads = reads as TableReadIndex<unknown>;
+    return reads;
+  }
+
+  /** Lets go of the old state, which a backup might otherwise keep in memory until its next tick. */
+  stateReplaced(): void {
+    if (this.#reads?.isClosed === false) this.#reads.follow();
+  }
+
+  /** Execution relies on this too, so it must give what the hook would. @throws whatever the hook throws */
+  result(hook: DeadlineHook, context: EntryContext | undefined): unknown {
+    const machine = this.#machine;
+    const { parts, rules } = machine;
+    const call = (state: object): unknown => parts[hook]?.(state);
+    // Under older rules, a library could read the clock unnoticed.
+    if (machine.tables === undefined || !rules.reachesLibraries) return runReadingHook(machine, call, context);
+    const reads = this.#reads?.isClosed === false ? this.#reads : this.openReadIndex();
+    const kept = this.#kept.get(hook);
+    if (reads.isCurrent(hook) && kept?.parts === parts && kept.rules === rules) return kept.result;
+    this.#kept.delete(hook);
+    let isPure = true;
+    const occasion = { ...(context && occasionOf(machine, context)), onImpure: () => void (isPure = false) };
+    const result = reads.recordHook(hook, () => runReadingHook(machine, call, occasion));
+    if (isPure && reads.hasTables && Object(result) !== result) this.#kept.set(hook, { parts, rules, result });
+    return result;
+  }
+}

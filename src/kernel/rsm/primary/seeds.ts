@@ -1,0 +1,42 @@
+/**
+ * When a primary logs the secret seed of the machines' random numbers (docs/internals/machines.md#random-numbers).
+ * @module
+ */
+import { encodeSeed } from "../../protocol/codec/seed-body.ts";
+import type { MachineVersion } from "../../protocol/machine.ts";
+import { hasFeature } from "../../protocol/machine-versions.ts";
+import { derivedKey } from "../../util/secret-random.ts";
+import type { Uses } from "../components.ts";
+
+export class Seeds {
+  readonly #node: Uses<"state">;
+  readonly #vid: number;
+  readonly #append: (body: Uint8Array, now: number) => void;
+  #isLogged = false;
+
+  constructor(node: Uses<"state">, vid: number, append: (body: Uint8Array, now: number) => void) {
+    this.#node = node;
+    this.#vid = vid;
+    this.#append = append;
+  }
+
+  /** Must run before the view appends any entry that runs a handler. */
+  log(now: number): void {
+    if (!this.#isLogged) this.#isLogged = this.#logFor(this.#node.state.versions, now);
+  }
+
+  /**
+   * The switch's own migrations need the seed, and so do the commands that are appended before the switch is executed.
+   * `log` repeats the entry afterwards, because a learner of an older release may have executed this one.
+   */
+  logBeforeUpgrade(to: readonly MachineVersion[], now: number): void {
+    if (!this.#isLogged) this.#logFor(to, now);
+  }
+
+  #logFor(versions: readonly MachineVersion[], now: number): boolean {
+    const { state, entropy } = this.#node;
+    if (!state.machine.needsSeed || !hasFeature(versions, "secretSeeds")) return false;
+    this.#append(encodeSeed(derivedKey(entropy, this.#vid)), now);
+    return true;
+  }
+}
