@@ -9,7 +9,6 @@ import { requiresCredential } from "../../hosting/host/guard.ts";
 import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { ReplicatedMachine } from "../../kernel/protocol/machine.ts";
 import { oldestOf } from "../../kernel/protocol/machine-versions.ts";
-import { recordedResults } from "../../kernel/protocol/node-storage.ts";
 import type { DurableState } from "../../kernel/protocol/storage.ts";
 import { ReplicatedState } from "../../kernel/rsm/state/state.ts";
 import type { DiskReader, FileInfo } from "../../kernel/storage/disk.ts";
@@ -17,11 +16,10 @@ import { asStorageError } from "../../kernel/storage/errors.ts";
 import { examine, hasBegun } from "../../kernel/storage/examination.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
 import { recordedGuard } from "../../kernel/storage/file/secured.ts";
-import { readProgress } from "../../kernel/storage/progress-file.ts";
-import { readResult } from "../../kernel/storage/result-file.ts";
 import { readChunk, type StoredSnapshot } from "../../kernel/storage/snapshot-reader.ts";
 import { callAsync, runAsync } from "../../kernel/storage/steps.ts";
 import { shellWord } from "../../kernel/util/shell-word.ts";
+import { hasDiverged, readServed } from "../offline/served.ts";
 import type { CopyState } from "./file.ts";
 
 /** @throws {ViewstampError} `StorageFailed`, `WrongMachine`, or `DataInUse` if a node has started meanwhile */
@@ -74,9 +72,8 @@ async function execute(
   disk: DiskReader,
   machine: ReplicatedMachine,
   snapshot: StoredSnapshot | undefined,
-  durable: DurableState,
+  { machines, entries, identity }: DurableState,
 ): Promise<ReplicatedState> {
-  const { machines, entries } = durable;
   const state = new ReplicatedState(machine);
   if (snapshot === undefined) state.begin(machines?.origin ?? oldestOf(machine.supported));
   else {
@@ -85,13 +82,11 @@ async function execute(
       restoration.chunk(await runAsync(readChunk(disk, snapshot, index)));
     restoration.finish();
   }
-  const records = { result: await runAsync(readResult(disk)), progress: await runAsync(readProgress(disk)) };
-  const [result] = recordedResults({ ...durable, ...records });
-  const served = result?.served;
+  const served = await runAsync(readServed(disk, identity));
   for (const entry of entries) {
     if (entry.seqno <= state.applied.seqno) continue;
     state.apply(entry, machines?.outcomes);
-    if (entry.seqno === served?.seqno && entry.vid === result?.entryVid && state.hash !== served.hash)
+    if (hasDiverged(state, served))
       throw new ViewstampError(
         "WrongMachine",
         "replaying the log gives other results than the node served, so it had other code or another --max-body-bytes",

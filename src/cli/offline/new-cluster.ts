@@ -18,9 +18,11 @@ import {
   versionsText,
   withoutSystem,
 } from "../../kernel/protocol/machine-versions.ts";
+import type { RecordedResult } from "../../kernel/protocol/results.ts";
 import type { DurableMachines, Storage } from "../../kernel/protocol/storage.ts";
 import { loggedCall } from "../../kernel/protocol/subject.ts";
 import type { ClusterId, Incarnation, Member, View, Viewstamp } from "../../kernel/protocol/view.ts";
+import { causes } from "../../kernel/rsm/results/texts.ts";
 import { ReplicatedState } from "../../kernel/rsm/state/state.ts";
 import { movedHeader } from "../../kernel/rsm/state/state-chunks.ts";
 import { isBug, messageOf, tryDecoding } from "../../kernel/storage/errors.ts";
@@ -28,6 +30,7 @@ import { readChunk } from "../../kernel/storage/snapshot-reader.ts";
 import { call, type Steps } from "../../kernel/storage/steps.ts";
 import { movedViewstamp } from "./relocation.ts";
 import type { Salvaged } from "./salvage.ts";
+import { hasDiverged } from "./served.ts";
 
 /** More entries than any cluster commits between a backup and its restoration: 2^32, days at full speed. */
 export const DEFAULT_SKIP: number = 2 ** 32;
@@ -98,6 +101,8 @@ export interface SalvageOptions {
   readonly skip: number;
   /** Executes the log; `undefined` if this build lacks the data's machines. */
   readonly machine: ReplicatedMachine | undefined;
+  /** The result that the replay must repeat. */
+  readonly served?: RecordedResult | undefined;
 }
 
 /**
@@ -194,7 +199,7 @@ function snapshotAt(at: Viewstamp, chunks: ChunkList | undefined): NewSnapshot |
 
 /** The state after all entries. Throws `InvalidInput` if this build cannot execute them. */
 function* executeAll(
-  { found, machine }: SalvageOptions,
+  { found, machine, served }: SalvageOptions,
   origin: readonly MachineVersion[] | undefined,
   stored: ChunkList | undefined,
 ): Steps<ChunkList> {
@@ -216,10 +221,19 @@ function* executeAll(
     const what = origin === undefined ? "unknown machines" : versionsText(origin);
     throw cannotReplay(`it starts with ${what}, which this build does not include`);
   }
-  return replaying(() => {
-    for (const entry of entries) state.apply(entry, found.facts.machines?.outcomes);
-    return chunksOf(state);
-  });
+  for (const entry of entries) {
+    replaying(() => state.apply(entry, found.facts.machines?.outcomes));
+    if (hasDiverged(state, served) && machine.userMachines.length > 0) throw diverged(machine, entry.seqno);
+  }
+  return replaying(() => chunksOf(state));
+}
+
+function diverged(machine: ReplicatedMachine, seqno: number): ViewstampError {
+  return new ViewstampError(
+    "Diverged",
+    `nothing was changed, because the replay gives other replies or rows than the node served, at or before log index ${seqno}. ${causes(machine)}. ` +
+      `Give the code that wrote the log with --machine FILE, or accept the new results with --accept-results-through ${seqno}`,
+  );
 }
 
 function replaying<Result>(work: () => Result): Result {

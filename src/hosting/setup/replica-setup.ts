@@ -16,7 +16,10 @@ import { runtimeName } from "./runtime.ts";
 export function hostOf(platform: Platform): Host {
   const { heapBytes = heapLimitBytes(), memoryBytes = memoryLimitBytes() } = platform;
   const wrote = deadBufferCollector(memoryBytes);
-  return { ...platform, assemble, defaultTransport: webSocket, heapBytes, memoryBytes, runtime: runtimeName(), wrote };
+  const runtime = runtimeName();
+  // `node --watch` sets this variable for the program that it runs.
+  const isWatched = runtime.startsWith("node") && process.env["WATCH_REPORT_DEPENDENCIES"] !== undefined;
+  return { ...platform, assemble, defaultTransport: webSocket, heapBytes, memoryBytes, runtime, isWatched, wrote };
 }
 
 /** @throws {ViewstampError} `InvalidOptions` */

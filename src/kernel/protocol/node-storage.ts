@@ -42,7 +42,11 @@ export interface NodeStorage extends Storage {
 }
 
 /** The results that are stored for this data, the newest first. */
-export function recordedResults({ result, progress, identity }: StoredData): RecordedResult[] {
+export function recordedResults({
+  result,
+  progress,
+  identity,
+}: Pick<StoredData, "result" | "progress" | "identity">): RecordedResult[] {
   return [result, progress?.answered]
     .flatMap((one) => (one !== undefined && one.incarnation === identity?.incarnation ? one : []))
     .sort((a, b) => b.served.vid - a.served.vid || b.served.seqno - a.served.seqno);

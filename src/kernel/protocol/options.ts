@@ -159,9 +159,11 @@ export interface CoreOptions extends TuningOptions {
   /** The interval between snapshots follows the size of the state. True unless the user has set that interval. */
   readonly scalesSnapshots?: boolean;
   /**
-   * Saves users' machines at pauses and stops, and checks their tables. Off in `simulate`, whose seeds keep their runs.
+   * Saves users' machines at pauses and stops, and checks their replays. Off in `simulate`, whose seeds keep their runs.
    */
   readonly guardsEdits?: boolean;
+  /** Saves them at every pause, whatever that costs, because a watcher kills the process at the next edit. */
+  readonly isWatched?: boolean;
   /** The quota for a state that lies wholly outside the heap. Absent if the user has set `maxStateBytes`. */
   readonly maxOutsideBytes?: number | undefined;
   /** Beyond this size, the log gives up the entries that the newest snapshot covers. It is held in memory. */

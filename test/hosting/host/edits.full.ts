@@ -1,10 +1,9 @@
-// The law: after an edit without a new version, old rows stay or the user is told, except for the commands of the last
-// moment before a kill. A start with unchanged code reports nothing. VIEWSTAMP_SEEDS sets the number of histories.
+// The law of replay-law.test.ts, with real signals and clusters: after an edit without a new version, acknowledged rows
+// stay, or nothing is served until the old code is back. VIEWSTAMP_SEEDS sets the number of histories.
 import { fork, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
@@ -14,8 +13,6 @@ import { HANG_MS, within } from "../../harness/within.ts";
 import { root } from "../../runtimes.ts";
 import { clusterOf, newDirectory } from "./support.ts";
 
-/** Longer than the last moment that the law leaves out. */
-const PAUSE_MS = 1500;
 const current = await buildCheckout();
 const released = await buildRelease(LAST_RELEASE);
 const children = [];
@@ -32,7 +29,7 @@ async function start(options, build = current) {
   const answer = () => within("an answer", new Promise((resolve) => (answered = resolve)));
   child.on("message", (message) => {
     if (message.warning === undefined) answered(message.answer);
-    else if (/different rows|other results|could not be saved/.test(message.warning)) reports.push(message.warning);
+    else if (/other results|have changed|could not be saved/.test(message.warning)) reports.push(message.warning);
   });
   return {
     reports,
@@ -65,7 +62,7 @@ async function history(ids: string[], seed: number) {
   };
   await until("all members", isWhole);
   if (isLarge) await nodes[0].call("fill");
-  let prices = [];
+  const prices = [];
   for (let round = 0; round < 5; round++) {
     for (let count = pick(1, 3, 20); count > 0; count--) {
       const seat = pick(prices.length, Math.floor(random.next() * prices.length));
@@ -75,34 +72,37 @@ async function history(ids: string[], seed: number) {
     const before = cents;
     cents += pick(0, 1, 1, 1);
     const signal = pick("SIGTERM", "SIGINT", "SIGKILL");
-    if (signal !== "SIGTERM" && cents !== before) await sleep(PAUSE_MS);
-    const mustStay = signal === "SIGTERM" || !isLarge || cents === before;
+    const mustStart = signal === "SIGTERM" || cents === before;
     const indexes = [...ids.keys()];
     const what = `round ${round}, ${signal}, ${before} to ${cents}`;
-    const groups = pick(
-      [indexes],
-      indexes.map((index) => [index]),
-    );
-    // In a rolling restart, the primary still has the old rows, and repairs each node that replays other ones.
-    const isRepaired = groups.length > 1;
-    for (const group of groups) {
+    // A backup cannot check the last moments, so after a crash the old primary returns first.
+    const { primary } = await nodes[0].call("status");
+    const last = Math.max(0, ids.indexOf(primary));
+    const isRolling = mustStart && pick(true, false);
+    for (const group of isRolling ? indexes.map((index) => [index]) : [indexes]) {
       await Promise.all(group.map((index) => nodes[index].end(signal)));
-      await Promise.all(group.map(async (index) => (nodes[index] = await startAt(index))));
-      if (showsPrice && !mustStay) {
-        assert.is(nodes[0].outcome, "Diverged", what);
-        const old = await startAt(0, before);
-        await old.end("SIGTERM");
-        assert.equal(old.reports, [], what);
-        nodes[0] = await startAt(0);
-      }
-      await until(`all members in ${what}`, isWhole);
+      for (const index of group.toSorted((a, b) => Number(b === last) - Number(a === last)))
+        nodes[index] = await startAt(index);
+      const isRefused = () => nodes[last].outcome === "Diverged" || nodes[last].reports.length > 0;
+      await until(`all members or a refusal in ${what}`, async () => isRefused() || (await isWhole()));
+      if (!isRefused()) continue;
+      assert.not(mustStart, `${what}: ${nodes[last].reports}`);
+      if (nodes[last].outcome !== "Diverged") await Promise.all(nodes.map((node) => node.end("SIGKILL")));
+      const old = await Promise.all(indexes.map((index) => startAt(index, before)));
+      assert.equal(await old[0].call("prices"), prices, what);
+      nodes.splice(0, nodes.length, ...old);
+      await until(`all members with the old code in ${what}`, isWhole);
+      await Promise.all(old.map((node) => node.end("SIGTERM")));
+      nodes.splice(0, nodes.length, ...(await Promise.all(indexes.map((index) => startAt(index)))));
+      await until(`all members after the old code in ${what}`, isWhole);
     }
-    const found = await nodes[0].call("prices");
-    const reports = () => nodes.flatMap((node) => node.reports);
-    if (mustStay || showsPrice) assert.equal([found, reports()], [prices, []], what);
-    else if (isRepaired) assert.equal(found, prices, what);
-    else await until(`a report in ${what}`, () => nodes.every((node) => node.reports.length === 1));
-    prices = found;
+    assert.equal(await nodes[0].call("prices"), prices, what);
+    if (mustStart)
+      assert.equal(
+        nodes.flatMap((node) => node.reports),
+        [],
+        what,
+      );
     if (cluster === undefined) continue;
     const verified = spawnSync(process.execPath, [
       current.cli,
@@ -113,29 +113,26 @@ async function history(ids: string[], seed: number) {
       "--cluster",
       cluster.a,
     ]);
-    if (mustStay || isRepaired) assert.is(verified.status, 0, `${what}: ${verified.stdout}`);
-    // Replicas that were told may differ, which no later round could account for.
-    else if (verified.status !== 0) return;
+    assert.is(verified.status, 0, `${what}: ${verified.stdout}`);
   }
 }
 
 for (let seed = 1; seed <= Number(process.env.VIEWSTAMP_SEEDS ?? 4); seed++) {
-  test(`a single node keeps old rows or reports, seed ${seed}`, () => history(["a"], seed));
-  test(`three nodes keep old rows or report, seed ${seed}`, () => history(["a", "b", "c"], seed));
+  test(`a single node keeps old rows, seed ${seed}`, () => history(["a"], seed));
+  test(`three nodes keep old rows, seed ${seed}`, () => history(["a", "b", "c"], seed));
 }
 
 test("the last release and this build take turns on a directory, without a false report", async () => {
   const data = newDirectory();
   const prices = [];
   let cents = 100;
-  const run = async (build, signal, reports = 0) => {
+  const run = async (build, signal) => {
     const node = await start({ data, cents }, build);
     assert.equal(await node.call("prices"), prices);
     if (prices.length === 0) await node.call("fill");
     await node.call("book", prices.push(cents) - 1);
-    await sleep(PAUSE_MS / 2);
     await node.end(signal);
-    assert.is(node.reports.length, reports, node.reports.join());
+    assert.equal(node.reports, []);
     if (signal === "SIGTERM") cents++;
   };
   for (const first of ["SIGKILL", "SIGTERM"])
@@ -143,9 +140,11 @@ test("the last release and this build take turns on a directory, without a false
       await run(released, first);
       await run(current, second);
     }
-  prices[prices.length - 1] = ++cents;
-  await run(current, "SIGTERM", 1);
-  assert.ok(existsSync(join(data, "before-edit")) && readdirSync(data).some((name) => name.startsWith("previous-")));
+  assert.is((await start({ data, cents: cents + 1 })).outcome, "Diverged");
+  assert.equal(
+    readdirSync(data).filter((name) => /^(progress|row-digests)$/.test(name)),
+    ["progress"],
+  );
   assert.is(spawnSync(process.execPath, [released.cli, "log", "verify", data]).status, 0);
   await run(released, "SIGKILL");
   await run(current, "SIGTERM");

@@ -92,6 +92,17 @@ test("a backup of a killed node is refused with edited code", async () => {
   assert.match(err, "gives other results than the node served");
 });
 
+test("recover refuses edited code, until it gets the flag that its message names", async () => {
+  const data = await withReplay(edited, (calls) => calls.book(1));
+  const recover = (...more) =>
+    viewstamp("recover", data, "--force", "--machine", join(root, "test/hosting/host/priced.ts"), ...more);
+  const { code, err } = await recover();
+  assert.is.not(code, 0);
+  assert.match(err, /nothing was changed.* machine "shop" was edited/);
+  assert.is((await recover(.../--accept-results-through \d+/.exec(err)[0].split(" "))).code, 0);
+  assert.equal(await (await shop(data, original)).machines.shop.prices(), [25]);
+});
+
 for (const fault of ["corrupt", "missing"])
   test(`after a ${fault} snapshot and a failed start, recover does not reprice the rows of the previous one`, async () => {
     const data = newDirectory();

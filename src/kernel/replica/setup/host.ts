@@ -21,6 +21,8 @@ export interface Host {
   readonly memoryBytes: number;
   /** See `ReplicaSetup.runtime`. */
   readonly runtime: string;
+  /** See `CoreOptions.isWatched`. */
+  readonly isWatched?: boolean;
   /** `undefined` without a secret. */
   readonly security?: Security | undefined;
   /** Users' machines that run only if the cluster has them already. */

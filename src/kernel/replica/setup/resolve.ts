@@ -65,7 +65,7 @@ export function setupOn(host: Host, given: ReplicaOptions): ReplicaSetup {
         maxStateBytes: core.maxStateBytes,
       }),
     machines: withoutSystem([...all, ...guests]),
-    options: { ...core, floorVersions, callVersions },
+    options: { ...core, floorVersions, callVersions, ...(host.isWatched && { isWatched: true }) },
     wrote: host.wrote,
     limits: {
       ...DRIVER_LIMITS,

@@ -24,6 +24,8 @@ export class SnapshotManager {
   readonly longestPauseMs: Record<StateWork, number>;
   readonly #node: Dependencies;
   readonly #pauses: PauseSaves;
+  /** Under a watcher, what hooks write is saved too. */
+  readonly #writePauses: PauseSaves | undefined;
   readonly #early: EarlySaves;
   #newest: SnapshotInfo | undefined;
   /** Why the newest snapshot cannot be read. Until it is replaced, only the memory holds the whole state. */
@@ -38,10 +40,14 @@ export class SnapshotManager {
   constructor(node: Dependencies, newest: SnapshotInfo | undefined, restorePauseMs: number) {
     const machineBytes = (): number => node.state.machine.memory.bytes();
     this.policy = new SnapshotPolicy(node.options, node.output, machineBytes);
-    this.#pauses = new PauseSaves(
-      () => machineBytes() + node.state.sessions.replyBytes,
-      () => node.state.machine.memory.measure(),
-    );
+    const isWatched = node.options.isWatched === true;
+    this.#pauses = isWatched
+      ? PauseSaves.unbounded()
+      : new PauseSaves(
+          () => machineBytes() + node.state.sessions.replyBytes,
+          () => node.state.machine.memory.measure(),
+        );
+    this.#writePauses = isWatched ? PauseSaves.unbounded() : undefined;
     this.#early = new EarlySaves(node.options);
     this.longestPauseMs = { copy: 0, restore: restorePauseMs };
     this.#node = node;
@@ -91,7 +97,8 @@ export class SnapshotManager {
     const covered = this.#need === "early" || this.#need === "earlyKeepingLog" ? log.base : at;
     // The first entry stands for `init`, which may be edited too.
     const lastCommand = state.machine.lastUserCommand || Math.min(state.appliedSeqno, 1);
-    if (this.#pauses.take(lastCommand, covered.seqno, now)) this.saveForEdits("optional");
+    const haveWritesPaused = this.#writePauses?.take(state.lastUserWrite, covered.seqno, now) === true;
+    if (this.#pauses.take(lastCommand, covered.seqno, now) || haveWritesPaused) this.saveForEdits("optional");
   }
 
   #isEarlyDue(saved: number, now: number): boolean {

@@ -17,6 +17,7 @@ export class PauseSaves {
   readonly #stateBytes: () => number;
   /** Brings `#stateBytes` up to date, if it runs to its end. */
   readonly #measure: () => Iterable<Measured>;
+  #minCostBytes = MIN_COST_BYTES;
   #lastCommand = 0;
   #dueAt = Number.POSITIVE_INFINITY;
   #affordableAt = Number.NEGATIVE_INFINITY;
@@ -26,6 +27,16 @@ export class PauseSaves {
   constructor(stateBytes: () => number, measure: () => Iterable<Measured>) {
     this.#stateBytes = stateBytes;
     this.#measure = measure;
+  }
+
+  /** Saves at every pause, whatever the size of the state. */
+  static unbounded(): PauseSaves {
+    const pauses = new PauseSaves(
+      () => 0,
+      () => [],
+    );
+    pauses.#minCostBytes = 0;
+    return pauses;
   }
 
   /** Whether to save now. The arguments are the log indexes of the last such command and of the newest snapshot. */
@@ -39,7 +50,7 @@ export class PauseSaves {
     this.#dueAt = Number.POSITIVE_INFINITY;
     let measured = 0;
     for (const step of this.#measure()) if ((measured += step.bytes) > MAX_STATE_BYTES) return false;
-    const bytes = Math.max(this.#stateBytes(), MIN_COST_BYTES);
+    const bytes = Math.max(this.#stateBytes(), this.#minCostBytes);
     if (bytes > MAX_STATE_BYTES) return false;
     const refilledAt = Math.max(this.#refilledAt, now) + bytes / BYTES_PER_MS;
     this.#affordableAt = refilledAt - BURST_BYTES / BYTES_PER_MS;
