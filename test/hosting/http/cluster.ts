@@ -19,6 +19,8 @@ export class Cluster {
   readonly replicas = new Map<string, Replica>();
   /** These nodes neither send nor receive frames between nodes. Their sockets stay open, as in a real partition. */
   readonly isolated = new Set<string>();
+  /** Sees each frame that a node sends on a connection that it has dialled, before `isolated` applies. */
+  sending: ((frame: Uint8Array) => void) | undefined;
   /** Nodes that start from now on report this certificate, though they serve no TLS. */
   certificate: Listener["certificate"];
   readonly #options: Partial<ReplicaOptions>;
@@ -89,6 +91,7 @@ export class Cluster {
         const connection = real.dial(url, handler);
         const send = connection.send.bind(connection);
         connection.send = (frame) => {
+          this.sending?.(frame);
           if (![...this.isolated].some((one) => one === id || this.addresses[one] === url)) send(frame);
         };
         return connection;

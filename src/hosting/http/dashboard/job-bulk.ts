@@ -4,8 +4,9 @@
  * @module
  */
 
-import { ViewstampError } from "../../../kernel/protocol/errors.ts";
+import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { changeSelected, type Send } from "../../../services/jobs/client/bulk.ts";
+import type { MatchingReply } from "../../../services/jobs/machine/control-calls.ts";
 import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
 import { invalidInput } from "../errors.ts";
 import type { Acted, BulkAction } from "./api.ts";
@@ -21,10 +22,14 @@ export async function changeJobs(caller: Caller, send: Send, { action, tag, ...i
     );
   const { environment } = caller.node;
   const endsAt = environment.now() + REQUEST_MS;
-  let hasBegun = false;
+  /** What the answered batches have done, and where the batch under way begins. */
+  let soFar: Acted | undefined;
   const sendBatch: Send = async (name, batch) => {
-    const reply = await send(name, batch);
-    hasBegun = true;
+    if (name === "counts") return await send(name, batch);
+    if (soFar !== undefined) soFar = { ...soFar, next: (batch as BulkAction).after };
+    const reply = (await send(name, batch)) as MatchingReply;
+    const changed = (soFar?.changed ?? 0) + reply.changed;
+    soFar = { isChanged: changed > 0, changed, remaining: (soFar?.remaining ?? 0) + reply.skipped };
     return reply;
   };
   const command = action === "retryAll" || action === "retryMatching" ? "retryAll" : "cancelAll";
@@ -38,8 +43,10 @@ export async function changeJobs(caller: Caller, send: Send, { action, tag, ...i
     );
     return { isChanged: changed > 0, changed, remaining: skipped, next };
   } catch (error) {
-    // The refusal of one command must not pass for that of the whole change.
-    if (!hasBegun) throw error;
+    if (soFar === undefined) throw error;
+    // The error of one batch must not pass for that of the whole change. The page's next request begins with that
+    // batch, and so gets a lasting refusal at once.
+    if (error instanceof MachineError || (error instanceof ViewstampError && !error.outcomeUnknown)) return soFar;
     const code = error instanceof ViewstampError ? error.code : "Internal";
     throw new ViewstampError(code, "it has stopped part of the way", { outcomeUnknown: true, cause: error });
   }

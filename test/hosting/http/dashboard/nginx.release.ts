@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, generateSecret, issueCredential } from "../../../../mod.ts";
+import { viewstampJobs } from "../../../../src/entry/jobs.ts";
 import { kv as kvMachine } from "../../../../src/services/kv/machine.ts";
 import { webSocket } from "../../../../transports/websocket.ts";
 import { cleanUp, fileWith, folder, start } from "../../../cli/support.ts";
@@ -13,7 +14,7 @@ import { needing, POSIX } from "../../../harness/needs.ts";
 import { PATIENT_CLIENT } from "../../../harness/patient.ts";
 import { until } from "../../../harness/until.ts";
 import { Cluster } from "../cluster.ts";
-import { CALM, change, inBrowser, open, press, row, signIn } from "./browser.ts";
+import { CALM, change, inBrowser, look, open, press, refused, row, signIn } from "./browser.ts";
 import { NGINX, startNginx } from "./nginx.ts";
 import { clientWithin, closedAfterwards, kvOf, locksOf } from "./rig.ts";
 
@@ -71,6 +72,16 @@ withNginx("the manual's recipe serves clients, the HTTP API and the page under a
   await signIn(page, credential);
   await change(page, "Delete…");
   assert.is(await kv.get("motd"), undefined);
+});
+
+withNginx("a job that exceeds the default limit of nginx is refused as too large for the proxy", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, secret, machines: [viewstampJobs] });
+  const nginx = await startNginx(cluster.urls, (config) => config.replace(/client_max_body_size .*/, ""));
+  const page = await open(`${nginx.origin}/cluster/ui`, "#jobs?queue=q");
+  await signIn(page, credential);
+  await press(page, "Add job…");
+  await refused(page, { "Data as JSON": JSON.stringify("x".repeat(1_100_000)) }, /^what .* too large for the proxy/);
+  await look(page, "too-large");
 });
 
 withNginx("a client keeps the final slash that a plain location needs, and a node accepts that slash", async () => {
@@ -149,7 +160,7 @@ needing(inBrowser, POSIX)(
     const validMs = 2000;
     const [late, patient] = await Promise.all([validMs, 1e9].map((ms) => clientWithin(cluster, clock, ms, credential)));
     nodes.only.signal("SIGSTOP");
-    const refused = late.execute("kv", "put", { key: "late", value: "v" }).catch(() => {});
+    const refusal = late.execute("kv", "put", { key: "late", value: "v" }).catch(() => {});
     const written = patient.execute("kv", "put", { key: "in time", value: "v" });
     // The deadline is a time, and the clocks were read before this wait began.
     await sleep(1.1 * validMs);
@@ -157,7 +168,7 @@ needing(inBrowser, POSIX)(
     await written;
     await until("the primary has refused the command", () => late.trouble?.message.includes("after its deadline"));
     assert.is(await patient.ask("kv", "get", "late"), undefined);
-    await Promise.all([late.close(), refused]);
+    await Promise.all([late.close(), refusal]);
   },
 );
 

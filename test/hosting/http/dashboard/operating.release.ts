@@ -102,10 +102,10 @@ inBrowser("a job's page shows its tags as text, and a step's whole result", asyn
   assert.equal((await jobs.get("agent", "task"))?.tags, ["<b>acme</b>", "x".repeat(128)]);
 });
 
-inBrowser("a key's draft outlasts another tab, a reload and an expired credential, but not a sign-out", async () => {
+inBrowser("a key's draft outlasts another tab and a reload, but not a sign-out", async () => {
   const secret = generateSecret();
   const cluster = await Cluster.ready(["a"], { ...CALM, secret });
-  const credentialOf = (rights: string[], ttlMs?: number) => issueCredential({ secret, subject: "ada", rights, ttlMs });
+  const credentialOf = (rights: string[]) => issueCredential({ secret, subject: "ada", rights });
   const admin = await credentialOf(["admin"]);
   const kv = await kvOf(cluster, admin);
   await kv.put({ key: "web/1", value: "up", ephemeral: true });
@@ -127,14 +127,7 @@ inBrowser("a key's draft outlasts another tab, a reload and an expired credentia
   await page.goBack();
   await row(page, "unsaved edit").getByRole("link").click();
 
-  const expired = await credentialOf(["admin"], 1);
-  await page.evaluate(`sessionStorage.setItem("viewstamp credential /ui", "${expired}")`);
   await page.reload();
-  await page
-    .getByRole("alert")
-    .getByText(/expired at .*: issue a new one$/)
-    .waitFor();
-  await signIn(page, admin);
   assert.is(await field(page, "Value").inputValue(), "draining");
   await page.keyboard.press("Control+Enter");
   await press(page, "Save value");
@@ -147,7 +140,7 @@ inBrowser("a key's draft outlasts another tab, a reload and an expired credentia
   await press(page, "Sign out");
   assert.is(await page.evaluate("sessionStorage.length"), 0);
   await signIn(page, await credentialOf(["kv:read:other/*"]));
-  await page.getByRole("link", { name: "web/" }).click();
+  await page.evaluate('location.hash = "#keys?folder=web/"');
   await page.getByText("No key that you may read has this prefix.").waitFor();
 });
 
@@ -467,10 +460,15 @@ inBrowser("the next person in a tab finds no draft and no search, also in its hi
   await field(page, "Value").fill("unsent");
   await page.evaluate(`sessionStorage.setItem("viewstamp credential /ui", "${await credentialOf("ada", 1)}")`);
   await page.reload();
+  await page
+    .getByRole("alert")
+    .getByText(/expired at .*: issue a new one$/)
+    .waitFor();
   await signIn(page, await credentialOf("bob"));
+  await page.getByRole("link", { name: "private" }).click();
   await page.locator("pre", { hasText: "stored" }).waitFor();
   assert.not.match(await page.evaluate("JSON.stringify(sessionStorage)"), /unsent|other/);
-  await page.goBack();
+  await page.evaluate("history.go(-2)");
   assert.is(await field(page, "Key prefix").inputValue(), "");
 
   await field(page, "Key prefix").fill("other");

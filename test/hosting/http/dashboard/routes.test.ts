@@ -5,6 +5,7 @@ import * as assert from "uvu/assert";
 import { generateSecret, issueCredential } from "../../../../mod.ts";
 import { PermanentError, viewstampJobs } from "../../../../src/entry/jobs.ts";
 import { changeJobs } from "../../../../src/hosting/http/dashboard/job-bulk.ts";
+import { ViewstampError } from "../../../../src/kernel/protocol/errors.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { onPacedClock } from "../../../harness/paced-clock.ts";
 import { fc } from "../../../harness/properties.ts";
@@ -681,6 +682,28 @@ test("a slow change of all jobs answers with a cursor before its deadline, and g
     after = next;
   } while (after !== undefined);
   assert.equal([changes, replica.ask("counts", "q").waiting], [[2, 2, 1], 3]);
+});
+
+test("a change of all jobs reports what it has done before a refusal, and doubts only an unknown outcome", async () => {
+  const replica = new Replica();
+  for (let count = 0; count < 5; count++) replica.add(`${count}`);
+  const caller = { node: { environment: { now: () => 0 } } } as never;
+  const cancel = (batches: number, outcomeUnknown: boolean, after?: string) => {
+    const send = async (name: string, input: object) => {
+      if (batches-- === 0) throw new ViewstampError("Timeout", "no majority", { outcomeUnknown });
+      return replica.run(name, { ...input, limit: 1 });
+    };
+    return changeJobs(caller, send, { action: "cancelAll", queue: "q", state: "waiting", after }).catch(
+      (error) => error,
+    );
+  };
+  const { changed, next } = await cancel(2, false);
+  const [refusal, doubt] = [await cancel(0, false, next), await cancel(1, true, next)];
+  assert.equal(
+    [changed, refusal.message, refusal.outcomeUnknown, doubt.outcomeUnknown],
+    [2, "no majority", false, true],
+  );
+  assert.is((await cancel(9, false, next)).changed, 2);
 });
 
 test("a retry of the jobs with a tag passes over the same sagas as retryAll", async () => {

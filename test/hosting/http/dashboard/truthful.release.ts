@@ -11,7 +11,21 @@ import { shop } from "../../../harness/shop.ts";
 import { until } from "../../../harness/until.ts";
 import { gate } from "../../../services/jobs/support.ts";
 import { Cluster } from "../cluster.ts";
-import { CALM, change, closed, field, inBrowser, look, open, press, refused, row, said, signIn } from "./browser.ts";
+import {
+  CALM,
+  change,
+  closed,
+  field,
+  focused,
+  inBrowser,
+  look,
+  open,
+  press,
+  refused,
+  row,
+  said,
+  signIn,
+} from "./browser.ts";
 import { jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
 async function withJobs() {
@@ -60,6 +74,106 @@ inBrowser("jobs are found by tag and by what they await, also in links and in ch
   await page.getByText("No job with the tag other matches.").waitFor();
 });
 
+inBrowser("each filter of jobs has a visible label, and one lists the jobs that await any message", async () => {
+  const { jobs, url } = await withJobs();
+  jobs.work("q", (job) => job.waitFor(job.data));
+  for (const id of ["approval", "payment"]) await jobs.add("q", id, { id });
+  await jobs.add("q", "later", { delayMs: 3_600_000 });
+  await until("all jobs wait", async () => (await jobs.counts("q")).delayed === 3);
+  const page = await open(url, "#jobs?queue=q&state=delayed");
+  await page.getByText("3 jobs on page 1").waitFor();
+  for (const label of ["Part of an id", "Of group", "Of key", "With tag", "Awaiting message"]) {
+    await page.getByText(label, { exact: true }).click();
+    assert.is(await focused(page), label);
+  }
+  await field(page, "Awaiting any message").check();
+  await page.getByText("2 jobs on page 1").waitFor();
+  assert.is(await page.getByRole("button", { name: "Cancel all…" }).count(), 0);
+  await look(page, "awaiting");
+  await page.getByLabel("States").getByText("failed").click();
+  await page.reload();
+  await page.getByText("No job awaiting a message matches.").waitFor();
+  await page.getByLabel("States").getByText("all").click();
+  await field(page, "Awaiting message").fill("pay");
+  await page.getByText("1 job on page 1").waitFor();
+  assert.not(await field(page, "Awaiting any message").isChecked());
+  await field(page, "Awaiting message").fill("");
+  await page.getByText("3 jobs on page 1").waitFor();
+});
+
+inBrowser("a proxy's refusal is shown as one, and the page does not wait for the change's deadline", async () => {
+  const { jobs, url } = await withJobs();
+  const page = await open(url, "#jobs?queue=q");
+  // No deadline ever passes, so a dialog that waited for one would never answer.
+  await page.evaluate("void (AbortSignal.timeout = () => new AbortController().signal)");
+  await press(page, "Add job…");
+  const plain = [400, 401, 403, 404, 405, 429, 431, 501].map(
+    (status) => [status, `refused the request with HTTP ${status}`] as const,
+  );
+  for (const [status, text] of [...plain, [413, "too large for the proxy"], [302, "redirected"]] as const) {
+    const answer = { status, headers: { location: "/ui" }, body: "<h1>No</h1>" };
+    await page.route("**/api/act", (route) => route.fulfill(answer), { times: 1 });
+    await refused(page, { Id: "j" }, text);
+    assert.not.match(await page.getByRole("alert").innerText(), /may|safe/);
+  }
+  await press(page, "Add job");
+  await said(page, "Added a job");
+  assert.is((await jobs.counts("q")).waiting, 1);
+});
+
+inBrowser("a save that the loss of the majority interrupts may still appear, and the dialog says so", async () => {
+  const cluster = await Cluster.ready(["a", "b", "c"], CALM);
+  const [kv, primary] = [await kvOf(cluster), await cluster.primary()];
+  await kv.put({ key: "k", value: "old" });
+  await kv.close();
+  const page = await open(pageUrl(cluster, primary), "#keys?key=k");
+  await press(page, "Edit");
+  await field(page, "Value").fill("the new value");
+  await press(page, "Save…");
+  cluster.sending = (frame) => {
+    if (!Buffer.from(frame).includes("the new value")) return;
+    for (const id of ["a", "b", "c"]) if (id !== primary) cluster.isolated.add(id);
+  };
+  await press(page, "Save value");
+  await page.getByRole("alert").getByText("It may still appear").waitFor();
+  await look(page, "may-appear");
+  cluster.sending = undefined;
+  cluster.isolated.clear();
+});
+
+inBrowser("a list rests for at most 5 s after a pause of its node", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  const page = await open(pageUrl(cluster, "a"), "#keys");
+  await page.getByText("There are no keys.").waitFor();
+  await page.evaluate(`{
+    const set = setTimeout;
+    window.rests = [];
+    window.setTimeout = (run, ms = 0, ...more) => (rests.push(ms), set(run, ms, ...more));
+  }`);
+  const paused = {
+    json: { rows: [{ folder: "old/" }] },
+    headers: { "viewstamp-node": "a", "viewstamp-work-ms": "4000" },
+  };
+  await page.route("**/api/keys", (route) => route.fulfill(paused), { times: 1 });
+  await row(page, "old/").waitFor();
+  assert.is(await page.evaluate("Math.max(...rests)"), 5000);
+  await page.getByText("There are no keys.").waitFor();
+});
+
+inBrowser("a search without an answer says so, and counts nothing", async () => {
+  const cluster = await Cluster.ready(["a"], CALM);
+  await (await kvOf(cluster)).put({ key: "key", value: "v" });
+  const page = await open(pageUrl(cluster, "a"), "#keys");
+  await page.getByText("1 item on page 1").waitFor();
+  await page.route("**/api/*", () => {});
+  await field(page, "Key prefix").fill("k");
+  await page.getByText("This is not loaded yet: no answer came.").waitFor();
+  assert.not.match(await page.locator(".listing").innerText(), /item|No key/);
+  await look(page, "no-answer");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  await page.getByText("1 item on page 1").waitFor();
+});
+
 inBrowser("a change of all jobs goes on in parts, and says how far it has come if one fails", async () => {
   const { jobs, url } = await withJobs();
   await jobs.addMany("q", Array(5001).fill({ data: 1, tags: ["t"] }));
@@ -89,6 +203,7 @@ inBrowser("an address with an unknown, empty or repeated filter shows no list", 
     ["jobs?queue=q&state=wating", 'There is no state "wating"'],
     ["jobs?queue=q&state=waiting&group=", 'The filter "group" is empty'],
     ["jobs?queue=q&tag=a&tag=b", '"tag" can be given only once'],
+    ["jobs?queue=q&awaiting=all", 'can only be "any"'],
     ["jobs?tag=a", 'There is no filter "tag"'],
     ["jobs&queue=q", "must follow a question mark"],
     ["machines?name=x", 'There is no filter "name"'],
@@ -337,40 +452,12 @@ inBrowser("a change of all jobs does not go on as the next user", async () => {
   const first = await until("the first part", () => parts[0]);
   await page.getByText("Sign out").dispatchEvent("click");
   await signIn(page, await credentialOf("bob"));
+  await goTo(page, "#jobs?queue=q&state=waiting");
   await first.fulfill({ json: { isChanged: true, changed: 7, next: "0:0:999999" } });
   // The page would send the next part before it shows a job that is added later.
   await jobs.add("q", 2);
   await page.getByText("2 jobs on page 1").waitFor();
   assert.is(parts.length, 1);
-});
-
-inBrowser("an expired credential empties the tab's storage, and Sign out then discards the draft", async () => {
-  const secret = generateSecret();
-  const cluster = await Cluster.ready(["a"], { ...CALM, secret });
-  const credentialOf = (ttlMs?: number) => issueCredential({ secret, subject: "ada", rights: ["admin"], ttlMs });
-  const [valid, expired] = [await credentialOf(), await credentialOf(1)];
-  await (await kvOf(cluster, valid)).put({ key: "k", value: "stored" });
-  const page = await open(pageUrl(cluster, "a"), "#keys?key=k");
-  const expire = async () => {
-    await page.route("**/api/*", (route) =>
-      route.continue({ headers: { ...route.request().headers(), authorization: `Bearer ${expired}` } }),
-    );
-    await field(page, "Credential").waitFor();
-    assert.is(await page.evaluate("sessionStorage.length"), 0);
-    await page.unrouteAll({ behavior: "wait" });
-  };
-  await signIn(page, valid);
-  await press(page, "Edit");
-  await field(page, "Value").fill("unsent");
-  await expire();
-  await signIn(page, valid);
-  assert.is(await field(page, "Value").inputValue(), "unsent");
-  assert.match(await page.evaluate("JSON.stringify(sessionStorage)"), "unsent");
-  await expire();
-  await press(page, "Sign out");
-  await signIn(page, valid);
-  await page.locator("pre", { hasText: "stored" }).waitFor();
-  assert.not.match(await page.evaluate("JSON.stringify(sessionStorage)"), /unsent|stored/);
 });
 
 inBrowser("the reason for a disabled Edit, every tab at 360 px, and a row's date are in sight", async () => {

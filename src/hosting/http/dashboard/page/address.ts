@@ -11,7 +11,7 @@ const PARAMETERS: ReadonlyMap<string, readonly string[]> = new Map([
   ["locks", ["session"]],
   ["sessions", []],
   ["keys", ["folder", "key"]],
-  ["jobs", ["queue", "schedule", "state", ...FILTER_NAMES, "id"]],
+  ["jobs", ["queue", "schedule", "state", ...FILTER_NAMES, "awaiting", "id"]],
   ["machines", ["machine", "table"]],
 ]);
 
@@ -48,6 +48,8 @@ export function mistakeIn(tab: string, query: URLSearchParams): string | undefin
 function valueMistake(name: string, value: string): string | undefined {
   if (name === "state" && !JOB_STATES.some((state) => state === value))
     return `There is no state "${value}". The states are ${JOB_STATES.join(", ")}.`;
+  if (name === "awaiting" && value !== "any")
+    return 'The filter "awaiting" can only be "any". To name a message, use "awaits".';
   if (name === "session" && !/^[\d.]{1,40}$/.test(value)) return `"${value}" is not the number of a session.`;
   return undefined;
 }
@@ -62,7 +64,7 @@ function parametersOf(tab: string, query: URLSearchParams): readonly string[] {
       return query.has("table") ? ["machine", "table"] : [];
     case "jobs":
       if (!query.has("queue")) return ["queue", "schedule"];
-      return query.has("id") ? ["queue", "id"] : ["queue", "state", ...FILTER_NAMES, "id"];
+      return query.has("id") ? ["queue", "id"] : ["queue", "state", ...FILTER_NAMES, "awaiting", "id"];
     default:
       return [];
   }

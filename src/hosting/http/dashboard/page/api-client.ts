@@ -15,7 +15,7 @@ type ReadName = Exclude<keyof Calls, ChangeName>;
 export type Call = <Name extends ReadName>(name: Name, input: Calls[Name][0]) => Promise<Calls[Name][1]>;
 
 export class CallError extends Error {
-  /** The node's error code, or `Unreachable`. */
+  /** The node's error code, `Unreachable`, or `RefusedByProxy` if the request has reached no node. */
   readonly code: string;
   readonly outcomeUnknown: boolean;
   readonly field: string | undefined;
@@ -42,17 +42,25 @@ export function hasCredential(): boolean {
   return credential !== "";
 }
 
-/** Aborts when the credential changes, so that what one user has begun does not go on as the next. */
+/** Aborts when the sign-in ends, so that what one user has begun does not go on as the next. */
 export function currentSignIn(): AbortSignal {
   return signIn.signal;
 }
 
-/** The empty string signs out. */
-export function setCredential(text: string): void {
+/** The page keeps trying the credential, because only one node behind a proxy may have refused it. */
+export function abortSignIn(): void {
   signIn.abort();
   signIn = new AbortController();
+  store("credential", undefined);
+}
+
+/** The empty string means none. */
+export function setCredential(text: string): void {
   credential = text;
-  store("credential", text || undefined);
+}
+
+export function storeCredential(): void {
+  if (stored("credential") === undefined) store("credential", credential);
 }
 
 export const call: Call = async (name, input) => (await read(name, input)).body as never;
@@ -80,7 +88,8 @@ export async function read(name: ReadName, input: object): Promise<Answer> {
       if (!answer.isBehind || !hasSeenOthers || (behind ?? answer).node !== answer.node) return resolve(answer);
       behind = answer;
     } catch (error) {
-      if (!["Unreachable", "Closed", "Busy"].includes((error as CallError).code)) return reject(error);
+      if (!["Unreachable", "RefusedByProxy", "Closed", "Busy"].includes((error as CallError).code))
+        return reject(error);
       if (failures + 1 === tries && behind === undefined && (tries === MAX_TRIES || signal.aborted)) reject(error);
     }
     failures++;
@@ -112,6 +121,7 @@ export async function post(name: keyof Calls, json: string, signal: AbortSignal)
     method: "POST",
     headers: { "Content-Type": "application/json", ...(hasCredential() && { Authorization: `Bearer ${credential}` }) },
     body: json,
+    redirect: "manual",
     signal,
   }).catch(() => undefined);
   const body = await response?.json().catch(() => undefined);
@@ -128,6 +138,17 @@ export async function post(name: keyof Calls, json: string, signal: AbortSignal)
     };
   }
   if (typeof body?.code === "string") throw new CallError({ ...body, message: String(body.message) });
+  const refusal = response && proxyRefusalIn(response);
+  if (refusal !== undefined) throw new CallError({ code: "RefusedByProxy", message: refusal });
   const message = response && !response.ok ? `the answer was HTTP ${response.status}` : "no answer came";
   throw new CallError({ code: "Unreachable", message });
+}
+
+/** For an answer that is not a node's. `undefined` if the proxy may have passed the request on. */
+function proxyRefusalIn({ type, status }: Response): string | undefined {
+  if (type === "opaqueredirect") return "a proxy has redirected the request, perhaps to its login: reload the page";
+  if (status === 413) return "what you have entered is too large for the proxy in front of the cluster (HTTP 413)";
+  // Some proxies answer 408 or 499 when they give up waiting for the node.
+  const isRefusal = status >= 400 && status < 500 ? status !== 408 && status !== 499 : [501, 505, 511].includes(status);
+  return isRefusal ? `a proxy has refused the request with HTTP ${status}` : undefined;
 }

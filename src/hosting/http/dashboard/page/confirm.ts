@@ -3,7 +3,7 @@
  * @module
  */
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { CallError } from "./api-client.ts";
+import { type CallError, currentSignIn } from "./api-client.ts";
 import { button, el, elWith, notice, userText, type View } from "./html.ts";
 import { report } from "./outcome.ts";
 import { mayBeMadeLater } from "./send.ts";
@@ -24,6 +24,9 @@ export interface ConfirmProps {
   readonly hasTyped?: (() => boolean) | undefined;
   readonly onClose: (isChanged: boolean) => void;
 }
+
+/** The deadline keeps a change out of the log, but one that is in the log already waits there for a majority. */
+const MAY_APPEAR = "It may still appear, because a cluster that has stopped serving can finish it when it recovers.";
 
 type Progress =
   | { readonly step: "asking" | "sending" }
@@ -60,8 +63,11 @@ export function Confirm(props: ConfirmProps): View {
     if (isBusy || !isOffered) return;
     setLeaving(false);
     setProgress({ step: "sending" });
+    // The outcome may quote what was typed, so the next user must not get it.
+    const signIn = currentSignIn();
     try {
       const outcome = await change();
+      if (signIn.aborted) return;
       const earlier = hadNoAnswer.current
         ? "The try without an answer may have made the change. This one did not. "
         : "";
@@ -70,13 +76,15 @@ export function Confirm(props: ConfirmProps): View {
       if (dialog.current === null) end();
       else dialog.current.close();
     } catch (thrown) {
+      if (signIn.aborted) return;
       const error = thrown as CallError;
       const text = explain?.(error) ?? error.message;
       if (!error.outcomeUnknown) return fail("failed", text);
       hadNoAnswer.current = true;
       const later = mayBeMadeLater() ? " Until the cluster's upgrade is complete, it may also be made later." : "";
-      const doubt = `The change may or may not have been made: ${text}.${later}`;
-      if (mayDouble?.()) fail("doubtful", `${doubt} Close this, and look before you repeat it.`);
+      const doubt = `The change may or may not have been made: ${text}. ${MAY_APPEAR}${later}`;
+      if (mayDouble?.())
+        fail("doubtful", `${doubt} Close this, and while the cluster serves, look before you repeat it.`);
       else fail("failed", `${doubt} Sending it again is safe.`);
     }
   };

@@ -1,5 +1,5 @@
 /**
- * What the operator has typed and not sent yet. It outlasts another view, a reload and a renewed credential.
+ * What the operator has typed and not sent yet. It outlasts another view and a reload, but not its sign-in.
  * @module
  */
 import { store, stored } from "./storage.ts";

@@ -7,7 +7,7 @@ import type { MachineRow } from "../api.ts";
 import { bytes, count, plural } from "./format.ts";
 import { el, elWith, NONE, panel, userText, type View } from "./html.ts";
 import { encodedName, nameIn } from "./key-links.ts";
-import { refusalOf, usePoll } from "./poll.ts";
+import { failureOf, usePoll } from "./poll.ts";
 import { TableRows } from "./rows.ts";
 
 export function MachinesTab({ query }: { readonly query: URLSearchParams }): View {
@@ -18,7 +18,7 @@ export function MachinesTab({ query }: { readonly query: URLSearchParams }): Vie
 function Machines(): View {
   const { data, error } = usePoll("listing", "", (call) => call("machines", {}));
   return [
-    refusalOf(error),
+    failureOf({ data, error }),
     data?.rows.map(machinePanel),
     el("p.dim", "To run a call from a shell: ", el("code", "viewstamp call MACHINE.CALL JSON")),
   ];

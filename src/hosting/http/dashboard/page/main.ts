@@ -6,7 +6,8 @@ import { h, render } from "preact";
 import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { JobProblems, Overview } from "../api.ts";
 import { misplacedIn, mistakeIn } from "./address.ts";
-import { type CallError, hasCredential, setCredential } from "./api-client.ts";
+import { type CallError, currentSignIn, hasCredential, setCredential } from "./api-client.ts";
+import { discardDrafts } from "./drafts.ts";
 import { clock, duration, plural } from "./format.ts";
 import { badge, button, el, elWith, notice, type Tone, userText, type View } from "./html.ts";
 import { JobsTab } from "./jobs/tab.ts";
@@ -22,8 +23,8 @@ import { noteClocks } from "./send.ts";
 import { SessionsTab } from "./sessions.ts";
 import { SignIn } from "./sign-in.ts";
 import { keepFocus, keepSelection } from "./steadiness.ts";
-import { resumeStorage, suspendStorage } from "./storage.ts";
-import { setUser } from "./user.ts";
+import { stopStoring } from "./storage.ts";
+import { confirmSignIn, endSignIn } from "./user.ts";
 import { mergedViews } from "./views.ts";
 
 const HISTORY_MS = 10 * 60_000;
@@ -32,7 +33,7 @@ const HISTORY_MS = 10 * 60_000;
 function App(): View {
   const [signIns, setSignIns] = useState(0);
   const signIn = (credential: string): void => {
-    if (credential === "") setUser(undefined);
+    endSignIn();
     setCredential(credential);
     setFrozen(false);
     setSignIns(signIns + 1);
@@ -52,7 +53,7 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
     document.title = `${tone === "good" || tone === "plain" ? "" : `${health} · `}viewstamp`;
   }, [tone, health]);
   const isRefused = error?.code === "Unauthorized";
-  useLayoutEffect(() => (isRefused ? suspendStorage() : undefined), [isRefused]);
+  useLayoutEffect(() => (isRefused ? endSignIn() : undefined), [isRefused]);
 
   if (isRefused) return h(SignIn, { refusal: hasCredential() ? error.message : "", onSubmit: signIn });
   if (data === undefined) return el("main", error ? notice("bad", error.message) : el("p.empty", "Loading…"));
@@ -117,16 +118,14 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
 function useOverview(): { readonly data: OverviewProps | undefined; readonly error: CallError | undefined } {
   const last = useRef<OverviewProps | undefined>(undefined);
   const lastReading = useRef<Reading | undefined>(undefined);
-  return usePoll("status", "", async (call, isWanted) => {
+  return usePoll("status", "", async (call) => {
     const [before, earlier] = [last.current, lastReading.current];
     // The chart shows a gap for a time without answers.
     lastReading.current = undefined;
+    const signIn = currentSignIn();
     const overview = await call("overview", {});
     noteClocks(overview);
-    if (isWanted()) {
-      setUser(overview.subject ?? "");
-      resumeStorage();
-    }
+    if (!signIn.aborted) confirmSignIn();
     const primary = servingPrimary(overview);
     lastReading.current = primary && { ...primary, at: performance.now() - primary.ageMs };
     const sample = sampleOf(earlier, lastReading.current, Date.now());
@@ -170,3 +169,12 @@ function disconnected({ overview: { nodes }, wallMs }: OverviewProps, { message 
 keepFocus();
 keepSelection();
 render(h(App, {}), document.body);
+
+// A browser may keep a page that is left, and show it again on Back. Its sign-in may have ended by then.
+addEventListener("pagehide", ({ persisted }) => {
+  if (!persisted) return;
+  stopStoring();
+  discardDrafts();
+  render(null, document.body);
+});
+addEventListener("pageshow", ({ persisted }) => persisted && location.reload());

@@ -1,18 +1,24 @@
 /**
  * The operator's place: the page's address, and what was typed, chosen and scrolled to in each entry of the history.
- * An entry holds only a name, because a page cannot erase its other entries when the operator signs out.
+ * A page cannot erase its other entries when a sign-in ends. So an entry's state holds only names, and an entry of an
+ * ended sign-in loses all of its address but the tab before it is shown.
  * @module
  */
 import { type Context, createContext } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { FILTER_NAMES } from "../api.ts";
 import { randomName } from "./format.ts";
 import { store, stored } from "./storage.ts";
 
 /** As many as browsers keep. */
 const MAX_ENTRIES = 50;
 const SCROLL = "scroll position";
-const FILTERS = new RegExp(`&(${FILTER_NAMES.join("|")})=[^&]*`, "g");
+
+/** The `history.state` of an entry. */
+interface Marks {
+  readonly entry: string;
+  /** The sign-in that has shown the entry. A link that is opened before a sign-in has none, and so stays whole. */
+  readonly signIn: string | undefined;
+}
 
 interface Shown {
   readonly hash: string;
@@ -23,6 +29,8 @@ interface Shown {
 export const Place: Context<Shown> = createContext({ hash: "", entry: "" });
 
 const memories = new Map<string, Record<string, unknown>>(JSON.parse(stored("places") ?? "[]"));
+/** A random name, from the first answer to a credential until the sign-in ends. */
+let signIn = stored("sign-in");
 let current = arrive();
 let show: ((place: Shown) => void) | undefined;
 /** The position to return to. The content that reaches so far comes later, so it holds until the operator acts. */
@@ -41,11 +49,19 @@ export function replaceHash(hash: string): void {
   show?.(current);
 }
 
-/** The filters of jobs are typed text too, although they stand in the address. */
+/** From now on, the entries that are shown belong to this sign-in. */
+export function claimPlaces(): void {
+  if (signIn === undefined) store("sign-in", (signIn = randomName()));
+  markEntry();
+}
+
 export function forgetPlaces(): void {
+  signIn = undefined;
+  store("sign-in", undefined);
   memories.clear();
   store("places", undefined);
-  if (location.hash.startsWith("#jobs?")) replaceHash(location.hash.replace(FILTERS, ""));
+  current = arrive();
+  show?.(current);
 }
 
 /** Like `useState`, but Back and a reload restore the value. A new entry of the history begins with the present one. */
@@ -64,8 +80,18 @@ export function useRemembered<Value>(name: string, initial: Value): [Value, (val
 }
 
 function arrive(): Shown {
-  if (typeof history.state !== "string") history.replaceState(randomName(), "");
-  return { hash: location.hash, entry: history.state };
+  const marks: Partial<Marks> = history.state ?? {};
+  const hasEnded = marks.signIn !== undefined && marks.signIn !== signIn;
+  if (hasEnded || marks.entry === undefined) {
+    const address = hasEnded ? `#${/^#([a-z]+)(\?|$)/.exec(location.hash)?.[1] ?? ""}` : undefined;
+    history.replaceState({ entry: randomName(), signIn: undefined } satisfies Marks, "", address);
+  }
+  return { hash: location.hash, entry: history.state.entry };
+}
+
+function markEntry(): void {
+  if (history.state?.entry === current.entry && history.state.signIn !== signIn)
+    history.replaceState({ entry: current.entry, signIn } satisfies Marks, "");
 }
 
 function recall<Value>(entry: string, name: string): Value | undefined {
@@ -90,6 +116,7 @@ history.scrollRestoration = "manual";
 addEventListener("popstate", () => {
   leave();
   current = arrive();
+  markEntry();
   pinned = recall(current.entry, SCROLL);
   show?.(current);
 });

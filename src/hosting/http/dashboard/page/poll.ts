@@ -10,6 +10,8 @@ import { elWith, notice, type View } from "./html.ts";
 const INTERVAL_MS = 1000;
 /** A listing rests so many times as long as the node has worked on it. */
 const REST_FACTOR = 10;
+/** A node cannot tell its work from a pause of its process, after which the listing must catch up. */
+const MAX_REST_MS = 5000;
 /** An older listing is not current. */
 const MAX_AGE_MS = 3000;
 
@@ -67,12 +69,14 @@ export function usePoll<Data>(
           if (isShown()) setState({ key, result: { data, askedAt } });
           if (kind === "constant") return;
         } catch (error) {
+          const mayStay = (old: State<Data>): boolean =>
+            old.key === key && (error as CallError).code !== "Unauthorized";
           if (isWanted)
-            setState((old) => ({ key, result: old.key === key ? old.result : undefined, error: error as CallError }));
+            setState((old) => ({ key, result: mayStay(old) ? old.result : undefined, error: error as CallError }));
         }
       }
-      const restMs = kind === "listing" ? Math.max(INTERVAL_MS, REST_FACTOR * workMs) : INTERVAL_MS;
-      if (isWanted) timer = setTimeout(poll, restMs, false);
+      const restMs = kind === "listing" ? Math.min(REST_FACTOR * workMs, MAX_REST_MS) : 0;
+      if (isWanted) timer = setTimeout(poll, Math.max(restMs, INTERVAL_MS), false);
     };
     void poll(true);
     return () => {
@@ -90,9 +94,10 @@ export function usePoll<Data>(
   return { data: result?.data, error: isLoading ? undefined : state.error, isLoading };
 }
 
-/** The page as a whole reports that its address does not answer. */
-export function refusalOf(error: CallError | undefined): View {
-  return error && error.code !== "Unreachable" && notice("bad", error.message);
+/** The page as a whole reports that its address does not answer, so that is said here only if nothing else is shown. */
+export function failureOf({ data, error }: Pick<Polled<unknown>, "data" | "error">): View {
+  if (error?.code !== "Unreachable") return error && notice("bad", error.message);
+  return data === undefined && notice("warn", `This is not loaded yet: ${error.message}. The page keeps trying.`);
 }
 
 /** The age of the oldest listing on the page, unless that is current. */

@@ -7,24 +7,13 @@ import { unlessThrown } from "../../../../kernel/util/unless-thrown.ts";
 /** The page's own path, which has a prefix if the node's address has one. */
 export const BASE: string = location.pathname.replace(/\/$/, "");
 
-const ITEMS = ["credential", "drafts", "places", "user"] as const;
-type Item = (typeof ITEMS)[number];
+type Item = "credential" | "drafts" | "places" | "sign-in";
 
-/** Takes the place of the storage while that is suspended. */
-let inMemory: Map<Item, string | undefined> | undefined;
+let isReadOnly = false;
 
-/** Empties the storage while no credential is accepted, because the operator may have left the tab for good. */
-export function suspendStorage(): void {
-  if (inMemory !== undefined) return;
-  const items = new Map(ITEMS.map((item) => [item, stored(item)]));
-  for (const item of ITEMS) store(item, undefined);
-  inMemory = items;
-}
-
-export function resumeStorage(): void {
-  const items = inMemory ?? [];
-  inMemory = undefined;
-  for (const [item, text] of items) store(item, text);
+/** For a page that has been left, because a later page in this tab may own the storage by now. */
+export function stopStoring(): void {
+  isReadOnly = true;
 }
 
 export function stored(item: Item): string | undefined {
@@ -33,7 +22,7 @@ export function stored(item: Item): string | undefined {
 
 /** `undefined` removes the item. So does a text that does not fit, or a reload would bring back an older one. */
 export function store(item: Item, text: string | undefined): void {
-  if (inMemory !== undefined) return void inMemory.set(item, text);
+  if (isReadOnly) return;
   const key = `viewstamp ${item} ${BASE}`;
   unlessThrown(() => {
     sessionStorage.removeItem(key);

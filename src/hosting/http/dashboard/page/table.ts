@@ -3,12 +3,12 @@
  * @module
  */
 import { Fragment, h } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Page } from "../api.ts";
 import { plural } from "./format.ts";
 import { button, el, elWith, userName, type View } from "./html.ts";
 import { useRemembered } from "./place.ts";
-import { type Polled, refusalOf } from "./poll.ts";
+import { failureOf, type Polled } from "./poll.ts";
 
 export interface Column<Row> {
   readonly label: string;
@@ -90,11 +90,11 @@ export function listing<Row, Cursor>(
   return elWith(
     "div.listing",
     { "aria-busy": isLoading },
-    refusalOf(error),
+    failureOf({ data, error }),
     rows.length > 0 ? show(rows) : !error && el("p.empty", isLoading ? "Loading…" : empty),
     el(
       "footer",
-      el("span.dim", isLoading ? "Loading…" : `${plural(rows.length, words.noun)} on page ${paging.number}`),
+      el("span.dim", isLoading ? "Loading…" : data && `${plural(rows.length, words.noun)} on page ${paging.number}`),
       button("Previous", turn(paging.back), { disabled: paging.number === 1 }),
       button(
         "Next",
@@ -107,6 +107,11 @@ export function listing<Row, Cursor>(
 
 export type SearchBox = [text: string, box: View, typed: string];
 
+/** For a box beside others, whose placeholder would not tell it from them once it has a text. */
+export function labelled(label: string, box: View): View {
+  return el("label.filter", el("span.dim", label), box);
+}
+
 /** A search box whose text is remembered for Back. */
 export function useSearchBox(label: string, name: string = label): SearchBox {
   return useTextBox(label, ...useRemembered(`search for ${name}`, ""));
@@ -118,7 +123,8 @@ export function useTextBox(label: string, text: string, setText: (text: string) 
   const typed = unset?.text ?? text;
   const latest = useRef(setText);
   latest.current = setText;
-  useEffect(() => {
+  // A layout effect ends together with its box, so the text cannot be set after a sign-out.
+  useLayoutEffect(() => {
     if (unset === undefined) return;
     const set = (): void => {
       latest.current(unset.text);

@@ -1,20 +1,21 @@
 /**
- * Whose tab this is. What one person has typed is never shown to the next.
+ * The beginning and the end of a sign-in. Nothing that was typed during one is shown after its end.
  * @module
  */
+import { abortSignIn, hasCredential, storeCredential } from "./api-client.ts";
 import { discardDrafts } from "./drafts.ts";
-import { forgetPlaces } from "./place.ts";
-import { store, stored } from "./storage.ts";
+import { claimPlaces, forgetPlaces } from "./place.ts";
 
-let user = stored("user");
+/** A node has answered the page's credential, or has needed none. */
+export function confirmSignIn(): void {
+  if (!hasCredential()) return;
+  storeCredential();
+  claimPlaces();
+}
 
-/** `undefined` signs out. A new credential of the same subject keeps everything. */
-export function setUser(subject: string | undefined): void {
-  if (subject === user) return;
-  if (user !== undefined) {
-    discardDrafts();
-    forgetPlaces();
-  }
-  user = subject;
-  store("user", subject);
+/** After a sign-out, or when a node refuses the credential. */
+export function endSignIn(): void {
+  abortSignIn();
+  discardDrafts();
+  forgetPlaces();
 }

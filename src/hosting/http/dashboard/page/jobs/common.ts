@@ -33,9 +33,13 @@ export function reasonOf({ queue, heldBy, host, reason }: JobRow): View {
   return parts.length > 0 && userText(parts.join("; "));
 }
 
+/** Every name begins with this. An address spells it out, because an empty filter there is more likely a mistake. */
+export const ANY_MESSAGE = "";
+
 export function queueHash(queue: string, selection: Filter & { readonly state?: JobState | undefined } = {}): string {
-  const parts = Object.entries({ queue, ...selection }).map(([name, text]) => text && `${name}=${encodedName(text)}`);
-  return `#jobs?${parts.filter(Boolean).join("&")}`;
+  const awaiting = selection.awaits === ANY_MESSAGE ? "any" : undefined;
+  const parameters = Object.entries({ queue, awaiting, ...selection });
+  return `#jobs?${parameters.flatMap(([name, text]) => (text ? `${name}=${encodedName(text)}` : [])).join("&")}`;
 }
 
 export function scheduleHash(name: string): string {

@@ -10,7 +10,7 @@ import type { Parts } from "../../../../../services/jobs/machine/part-calls.ts";
 import type { JobDetail, JobRow } from "../../api.ts";
 import { clock, duration, formattedJson } from "../format.ts";
 import { el, elWith, NONE, notice, panel, userBlock, userText, type View } from "../html.ts";
-import { refusalOf, usePoll } from "../poll.ts";
+import { failureOf, usePoll } from "../poll.ts";
 import { table } from "../table.ts";
 import { type Change, useChanges } from "./changes.ts";
 import {
@@ -35,7 +35,7 @@ export function JobPage({ queue, id }: JobRef): View {
   const { data: job, error } = usePoll("listing", changes.count, (call) => call("job", { queue, id }));
   const absent = job === null ? "There is no such job, or it is no longer retained." : "Loading…";
   return [
-    refusalOf(error),
+    failureOf({ data: job, error }),
     job?.isDropped && notice("warn", "The cluster has dropped this job's data and result to make room."),
     elWith(
       "section.panel",

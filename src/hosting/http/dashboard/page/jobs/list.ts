@@ -18,9 +18,19 @@ import { count, plural } from "../format.ts";
 import { badge, checkbox, el, elWith, NONE, userText, type View } from "../html.ts";
 import { replaceHash, useRemembered } from "../place.ts";
 import { usePoll } from "../poll.ts";
-import { type Column, listing, table, usePaging, useSearchBox, useTextBox } from "../table.ts";
+import { type Column, labelled, listing, table, usePaging, useSearchBox, useTextBox } from "../table.ts";
 import type { Change, Changes } from "./changes.ts";
-import { filterLink, jobCell, named, optionalText, queueHash, reasonOf, STATES, stateBadge } from "./common.ts";
+import {
+  ANY_MESSAGE,
+  filterLink,
+  jobCell,
+  named,
+  optionalText,
+  queueHash,
+  reasonOf,
+  STATES,
+  stateBadge,
+} from "./common.ts";
 import { attemptOf, timeOf } from "./job.ts";
 
 const FILTERS: Readonly<Record<FilterName, { readonly label: string; readonly words: string }>> = {
@@ -29,6 +39,8 @@ const FILTERS: Readonly<Record<FilterName, { readonly label: string; readonly wo
   tag: { label: "With tag", words: "with the tag" },
   awaits: { label: "Awaiting message", words: "awaiting a message that begins with" },
 };
+
+const ID_LABEL = "Part of an id";
 
 export interface Selection {
   readonly queue: string;
@@ -43,19 +55,28 @@ interface ListProps extends Selection {
 }
 
 export function Jobs({ queue, state, filter, detail, changes }: ListProps): View {
-  const [search, searchBox, typedId] = useSearchBox("Part of an id");
+  const [search, searchBox, typedId] = useSearchBox(ID_LABEL);
   // The address says which jobs are shown, so that a link never covers more than its sender saw.
   const setFilter = (): void => replaceHash(queueHash(queue, { ...typed, state }));
   const boxes = FILTER_NAMES.map((name) => useTextBox(FILTERS[name].label, filter[name] ?? "", setFilter));
-  const typed: Filter = Object.fromEntries(FILTER_NAMES.map((name, at) => [name, boxes[at]![2]]));
+  const awaitsAny = filter.awaits === ANY_MESSAGE;
+  const texts: Filter = Object.fromEntries(FILTER_NAMES.map((name, at) => [name, boxes[at]![2] || undefined]));
+  const typed: Filter = { ...texts, awaits: texts.awaits ?? (awaitsAny ? ANY_MESSAGE : undefined) };
+  const setAwaitsAny = (isOn: boolean): void =>
+    replaceHash(queueHash(queue, { ...typed, awaits: isOn ? ANY_MESSAGE : undefined, state }));
   const [newestFirst, setNewestFirst] = useRemembered("newest first", true);
   const question = { queue, state, search, newestFirst, ...filter };
   const paging = usePaging<JobCursor>("jobs", question);
   const wanted = { ...question, after: paging.cursor };
   const polled = usePoll("listing", [wanted, changes.count], (call) => call("jobs", wanted));
-  // During a search by id, "all" would seem to mean the matches.
+  // During a search by id, "all" would seem to mean the matches. The machine changes jobs only by a message's name.
   const mayChangeAll =
-    detail?.mayWrite && search === "" && state !== undefined && state !== "done" && !!polled.data?.rows.length;
+    detail?.mayWrite &&
+    search === "" &&
+    !awaitsAny &&
+    state !== undefined &&
+    state !== "done" &&
+    !!polled.data?.rows.length;
   // "All" must mean the jobs that both the boxes and the list show.
   const disabled = typedId !== search || boxes.some(([text, , typedText]) => typedText !== text) || polled.isLoading;
   const verb = BULK_STATES.retryAll.some((one) => one === state) ? "Retry" : "Cancel";
@@ -63,15 +84,16 @@ export function Jobs({ queue, state, filter, detail, changes }: ListProps): View
   const nothing = dueSlots > 0 ? "There is no job yet." : ["No job", filterText(filter), " matches."];
   const empty = next === undefined ? nothing : "No match so far. Next continues the search.";
   // The counts are those of the whole queue.
-  const counts = boxes.every(([text]) => text === "") ? detail?.info?.counts : undefined;
+  const counts = FILTER_NAMES.every((name) => filter[name] === undefined) ? detail?.info?.counts : undefined;
   return elWith(
     "section.panel",
     { "aria-label": "Jobs" },
     stateLinks({ queue, state, filter: typed }, counts),
     el(
-      "div.toolbar",
-      searchBox,
-      boxes.map(([, box]) => box),
+      "div.toolbar.filters",
+      labelled(ID_LABEL, searchBox),
+      FILTER_NAMES.map((name, at) => labelled(FILTERS[name].label, boxes[at]![1])),
+      checkbox("Awaiting any message", awaitsAny, setAwaitsAny),
       checkbox("Newest first", newestFirst, setNewestFirst),
       mayChangeAll &&
         changes.offer(`${verb} all…`, () => changeAll(verb, { queue, state, ...filter }, counts?.[state]), {
@@ -131,7 +153,9 @@ function noteOf(job: JobRow): View {
 
 function filterText(filter: Filter): View {
   const given = FILTER_NAMES.filter((name) => filter[name] !== undefined);
-  return given.map((name, at) => [at > 0 && " and", ` ${FILTERS[name].words} `, named(filter[name]!)]);
+  const wordsOf = (name: FilterName): View =>
+    filter[name] === ANY_MESSAGE ? " awaiting a message" : [` ${FILTERS[name].words} `, named(filter[name]!)];
+  return given.map((name, at) => [at > 0 && " and", wordsOf(name)]);
 }
 
 const ACTIONS = { Retry: ["retryAll", "retryMatching"], Cancel: ["cancelAll", "cancelMatching"] } as const;

@@ -5,7 +5,7 @@
 import type { ScheduleDetail, ScheduleRow } from "../../api.ts";
 import { clock, duration, formattedJson } from "../format.ts";
 import { badge, el, elWith, NONE, notice, panel, userBlock, userName, userText, type View } from "../html.ts";
-import { refusalOf, usePoll } from "../poll.ts";
+import { failureOf, usePoll } from "../poll.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { type Change, useChanges } from "./changes.ts";
 import { addedText, breadcrumbs, facts, named, queueCell, queueLink, scheduleHash, tagList } from "./common.ts";
@@ -48,7 +48,7 @@ export function SchedulePage({ name }: { readonly name: string }): View {
   const absent = schedule === null ? "There is no such schedule, or you may not read its queue." : "Loading…";
   const data = schedule?.data;
   return [
-    refusalOf(error),
+    failureOf({ data: schedule, error }),
     schedule?.hasWorker === false &&
       notice(
         "warn",

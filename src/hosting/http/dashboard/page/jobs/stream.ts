@@ -7,7 +7,7 @@ import type { JobRef } from "../../../../../services/jobs/machine/calls.ts";
 import type { StreamText, StreamTexts } from "../../api.ts";
 import { count } from "../format.ts";
 import { el, elWith, panel, userBlock, userText, type View } from "../html.ts";
-import { refusalOf, usePoll } from "../poll.ts";
+import { failureOf, usePoll } from "../poll.ts";
 
 /** Older texts give way beyond either of these. */
 const MAX_CHARACTERS = 200_000;
@@ -42,7 +42,7 @@ export function StreamPanel({ queue, id }: JobRef): View {
   return panel(
     "Stream",
     `${from > 0 ? `the last ${count(total - from)} of ` : ""}${count(total)} ${total === 1 ? "value" : "values"}`,
-    refusalOf(error),
+    failureOf({ data, error }),
     elWith(
       "div.body.blocks.stream",
       { ref: box, onScroll, tabIndex: 0 },

@@ -12,7 +12,7 @@ import { nameIn } from "../key-links.ts";
 import { usePoll } from "../poll.ts";
 import { type Column, listing, table, usePaging } from "../table.ts";
 import { useChanges } from "./changes.ts";
-import { age, queueHash, queueLink, STATES } from "./common.ts";
+import { ANY_MESSAGE, age, queueHash, queueLink, STATES } from "./common.ts";
 import { addJob, addSchedule } from "./forms.ts";
 import { JobPage } from "./job.ts";
 import { QueuePage } from "./queue.ts";
@@ -28,6 +28,7 @@ export function JobsTab({ isAdmin, query }: { readonly isAdmin: boolean; readonl
   if (queue === undefined) return [h(Queues, { readable }), h(Schedules, { readable })];
   if (id !== undefined) return h(JobPage, { key: JSON.stringify([queue, id]), queue, id });
   const filter = Object.fromEntries(FILTER_NAMES.map((name) => [name, nameIn(query, name)]));
+  if (query.has("awaiting")) filter["awaits"] ??= ANY_MESSAGE;
   const state = STATES.find((one) => one === query.get("state"));
   return h(QueuePage, { key: queue, queue, state, filter });
 }
