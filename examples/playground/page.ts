@@ -64,7 +64,12 @@ function page({ outlook, guide, nodes, network, clients, writes, views, request,
           "Each holder writes here with its fencing token.",
           h("ul", { class: "rows" }, writes.map(writeRow)),
         ),
-        panel("The latest revocation", "A client that is alone keeps the lock in its cache.", trace(revocation)),
+        panel("A revocation", "A client that is alone keeps the lock in its cache.", [
+          buttons(
+            button("Follow the latest", { type: "followRevocation" }, { "aria-label": "Follow the latest revocation" }),
+          ),
+          trace(revocation),
+        ]),
       ),
       column(
         panel("A request", "Follow the latest:", [

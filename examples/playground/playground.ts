@@ -25,9 +25,11 @@ export class Playground {
         return guide === undefined || guide.isFinished ? this.#begin(guide?.sequel ?? SCENES[0]) : guide.next();
       case "follow":
         return this.cluster.requests.follow(action.command);
+      case "followRevocation":
+        return this.cluster.revocation.followLatest();
       default:
         if (guide?.isFinished) this.#guide = undefined;
-        return this.cluster.perform(action);
+        return (this.#guide ?? this.cluster).perform(action);
     }
   }
 

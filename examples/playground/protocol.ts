@@ -19,7 +19,7 @@ export type Action =
   | ClusterAction
   | { readonly type: "follow"; readonly command: "acquire" | "release" }
   | { readonly type: "begin"; readonly scene: string }
-  | { readonly type: "next" | "startOver" };
+  | { readonly type: "next" | "startOver" | "followRevocation" };
 
 /** What the cluster can do now, and why. */
 export interface Outlook {

@@ -31,7 +31,7 @@ export class Cluster {
         for (const history of [views, requests, revocation]) history.sent(message, from);
       },
       arrived: (message, from, to) => {
-        for (const history of [requests, revocation]) history.arrived(message, from, to);
+        for (const history of [views, requests, revocation]) history.arrived(message, from, to);
       },
     });
     const watcher: NodeWatcher = {
@@ -86,8 +86,10 @@ export class Cluster {
       case "resume":
         return (NODES.includes(action.id) ? this.node(action.id) : this.client(action.id))[action.type]();
       case "start":
+        this.revocation.followNext();
+        return this.client(action.id).start();
       case "stop":
-        return this.client(action.id)[action.type]();
+        return this.client(action.id).stop();
       case "cutOff":
         return void network.cutOff.add(action.id);
       case "reconnect":

@@ -12,15 +12,28 @@ export interface Proposal {
   readonly view: View;
   readonly author: string;
   readonly suspicions: ReadonlyMap<string, string>;
+  /** The nodes whose promise the author had, itself included. */
+  readonly promised: ReadonlySet<string>;
   readonly isRestartedPrimary: boolean;
+}
+
+export interface Refusal {
+  readonly id: string;
+  /** `repeatedPrepare`: the acceptor had promised, and the proposer sent its `prepare` again. */
+  readonly message: "prepare" | "repeatedPrepare" | "accept";
+  readonly reason: "hearsPrimary" | "higherBallot";
 }
 
 export interface BallotRecord {
   readonly ballot: Ballot;
   readonly promised: Set<string>;
   readonly accepted: Set<string>;
-  /** By acceptor. */
-  readonly refusals: Map<string, "hearsPrimary" | "higherBallot">;
+  /** The promises that have reached the proposer. */
+  readonly heard: Set<string>;
+  /** The acceptors that `accept` has reached. */
+  readonly askedToAccept: Set<string>;
+  /** By acceptor and message. */
+  readonly refusals: Map<string, Refusal>;
   /** Whether a promise reported a value, which the ballot must then propose. */
   adopts: boolean;
   /** An adopted proposal is the same object as in the ballot that first made it. */
@@ -66,9 +79,20 @@ export class ViewHistory {
     if (own !== undefined) own.adopts = true;
   }
 
-  sent(message: Message, from: string): void {
+  /** A refusal does not name its message. An acceptor that refuses for a higher ballot also refuses all later ones. */
+  sent(message: Message, id: string): void {
     if (message.type !== "refused") return;
-    this.#find(message.instance, message.ballot)?.refusals.set(from, message.sticky ? "hearsPrimary" : "higherBallot");
+    const record = this.#find(message.instance, message.ballot);
+    if (record === undefined) return;
+    const prepare = record.promised.has(id) ? "repeatedPrepare" : "prepare";
+    const refused = !message.sticky && record.askedToAccept.has(id) ? "accept" : prepare;
+    const reason = message.sticky ? "hearsPrimary" : "higherBallot";
+    record.refusals.set(`${id} ${refused}`, { id, message: refused, reason });
+  }
+
+  arrived(message: Message, from: string, to: string): void {
+    if (message.type === "promise") this.#find(message.instance, message.ballot)?.heard.add(from);
+    if (message.type === "accept") this.#find(message.instance, message.ballot)?.askedToAccept.add(to);
   }
 
   /** A ballot begins with its proposer's own promise. */
@@ -76,7 +100,8 @@ export class ViewHistory {
     const instance = id === ballot.node ? this.#open(vid) : undefined;
     if (instance !== undefined) {
       const votes = { promised: new Set<string>(), accepted: new Set<string>(), refusals: new Map() };
-      instance.ballots.push({ ballot, ...votes, adopts: false, proposal: undefined });
+      const arrivals = { heard: new Set([id]), askedToAccept: new Set<string>() };
+      instance.ballots.push({ ballot, ...votes, ...arrivals, adopts: false, proposal: undefined });
       if (instance.ballots.length > KEPT.ballots) dropAbandoned(instance);
     }
     this.#find(vid, ballot)?.promised.add(id);
@@ -89,7 +114,13 @@ export class ViewHistory {
     record.accepted.add(node.id);
     if (record.adopts) record.proposal ??= this.#reported(record, view);
     const { id: author, suspicions, isRestartedPrimary } = node;
-    record.proposal ??= { view, author, suspicions: new Map(suspicions), isRestartedPrimary };
+    record.proposal ??= {
+      view,
+      author,
+      suspicions: new Map(suspicions),
+      promised: new Set(record.heard),
+      isRestartedPrimary,
+    };
   }
 
   /** Of the lower ballots with this value that a promising node has accepted, the proposal of the highest. */

@@ -3,7 +3,7 @@
  * @module
  */
 import type { Cluster } from "../cluster/cluster.ts";
-import type { GuideCard } from "../protocol.ts";
+import type { ClusterAction, GuideCard } from "../protocol.ts";
 import { SCENES, type Scene, type Start } from "./scenes.ts";
 
 const scenes = SCENES.map(({ title }) => title);
@@ -23,6 +23,8 @@ export class Guide {
   readonly #scene: Scene;
   readonly #cluster: Cluster;
   #played = 0;
+  /** The last number of played steps after which the visitor has seen the goal reached. */
+  #reached = -1;
   #start: Start | undefined;
 
   constructor(scene: Scene, cluster: Cluster) {
@@ -38,10 +40,25 @@ export class Guide {
   /** Plays the next step, if the present one has reached its goal. */
   next(): void {
     const step = this.#scene.steps[this.#played];
-    if (step === undefined || !this.card().isReady) return;
-    this.#start ??= { view: this.#cluster.views.newest!, token: this.#cluster.highestToken };
+    if (step === undefined || !this.#noteGoal()) return;
     this.#played++;
-    for (const action of step.actions(this.#start)) this.#cluster.perform(action);
+    for (const action of step.actions(this.#start!)) this.#cluster.perform(action);
+  }
+
+  /** A visitor may also make the next step with the other buttons, in as many presses as that takes. */
+  perform(action: ClusterAction): void {
+    this.#noteGoal();
+    this.#cluster.perform(action);
+    const step = this.#scene.steps[this.#played];
+    if (this.#reached === this.#played && step?.isMade(this.#cluster, this.#start!)) this.#played++;
+  }
+
+  /** Returns whether the present goal holds. */
+  #noteGoal(): boolean {
+    if (!this.card().isReady) return false;
+    this.#reached = this.#played;
+    if (this.#played === 0) this.#start = { view: this.#cluster.views.newest!, token: this.#cluster.highestToken };
+    return true;
   }
 
   card(): GuideCard {
@@ -55,7 +72,7 @@ export class Guide {
       text: obstacle ? `The scene cannot go on, because ${obstacle}.` : result || `Waiting for ${goal.awaited}.`,
       button: steps[this.#played]?.button ?? `Begin “${this.sequel.title}”`,
       isReady: Boolean(result),
-      openVid: showsBallots && this.#start ? this.#start.view.vid + 1 : undefined,
+      openVid: showsBallots && this.#played > 0 ? this.#start!.view.vid + 1 : undefined,
     };
   }
 }

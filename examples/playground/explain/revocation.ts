@@ -1,5 +1,6 @@
 /**
- * Follows the latest revocation of the cached lock, from the `revoke` to the next grant.
+ * Follows each revocation of the cached lock, from the `revoke` to the next grant. Clients that take turns may cause
+ * one at every turn, so the page keeps showing one of them.
  * @module
  */
 import type { Entry, StorageRecord } from "viewstamp";
@@ -22,16 +23,26 @@ interface Revocation {
 }
 
 export class RevocationTrace {
-  latest: Revocation | undefined;
+  shown: Revocation | undefined;
+  #latest: Revocation | undefined;
+  #showsNext = true;
   readonly #requests: RequestTraces;
 
   constructor(requests: RequestTraces) {
     this.#requests = requests;
   }
 
+  followLatest(): void {
+    this.shown = this.#latest;
+  }
+
+  followNext(): void {
+    this.#showsNext = true;
+  }
+
   card(): TraceCard {
-    if (this.latest === undefined) return { text: "No cached lock has been revoked.", steps: [] };
-    const { holder, token, steps } = this.latest;
+    if (this.shown === undefined) return { text: "No cached lock has been revoked.", steps: [] };
+    const { holder, token, steps } = this.shown;
     return {
       text: `Another client asked for the lock that ${holder} had cached with ${tokenName(token)}.`,
       steps: steps.all,
@@ -71,18 +82,20 @@ export class RevocationTrace {
 
   /** A notice that is sent again has a token that is already known. */
   #noticeSent(notice: LockNotice, session: Entry["session"], from: string): void {
-    if (!("token" in notice) || notice.token <= (this.latest?.token ?? 0)) return;
+    if (!("token" in notice) || notice.token <= (this.#latest?.token ?? 0)) return;
     const client = this.#requests.clientOf(session);
     if (notice.type === "revoke") {
-      this.latest = { holder: client, session, token: notice.token, steps: new Steps(), phase: "revoking" };
-      this.latest.steps.add(`Node ${from} queues that request, and sends revoke to ${client}.`);
-    } else if (notice.type === "granted" && this.latest?.phase === "revoking") {
-      this.latest.phase = "granted";
-      this.latest.steps.add(`Node ${from} sends granted to ${client}, with ${tokenName(notice.token)}.`);
+      this.#latest = { holder: client, session, token: notice.token, steps: new Steps(), phase: "revoking" };
+      this.#latest.steps.add(`Node ${from} queues that request, and sends revoke to ${client}.`);
+      if (this.#showsNext) this.followLatest();
+      this.#showsNext = false;
+    } else if (notice.type === "granted" && this.#latest?.phase === "revoking") {
+      this.#latest.phase = "granted";
+      this.#latest.steps.add(`Node ${from} sends granted to ${client}, with ${tokenName(notice.token)}.`);
     }
   }
 
   get #open(): Revocation | undefined {
-    return this.latest?.phase === "over" ? undefined : this.latest;
+    return this.#latest?.phase === "over" ? undefined : this.#latest;
   }
 }

@@ -13,7 +13,7 @@ import { isReuse } from "./cards.ts";
 import { absenceOf, outlookOf } from "./outlook.ts";
 import { ballotName, sentences, tokenName } from "./words.ts";
 
-/** The newest view and token when the visitor pressed the scene's first button. */
+/** The newest view and token when the visitor made the scene's first step. */
 export interface Start {
   readonly view: View;
   readonly token: number;
@@ -33,6 +33,8 @@ export interface Goal {
 export interface Step extends Goal {
   readonly button: string;
   readonly actions: (start: Start) => readonly ClusterAction[];
+  /** Whether the visitor's own actions have done what the button would. */
+  readonly isMade: (cluster: Cluster, start: Start) => boolean;
 }
 
 export interface Scene {
@@ -89,6 +91,7 @@ const failover: Scene = {
     {
       button: "Kill the primary",
       actions: ({ view }) => [{ type: "kill", id: view.primary }],
+      isMade: (cluster, { view }) => cluster.node(view.primary).condition === "dead",
       awaited: "a view with another primary",
       obstacle: (cluster, { view }) =>
         noMajority(cluster) ||
@@ -104,6 +107,7 @@ const failover: Scene = {
     {
       button: "Restart the old primary",
       actions: ({ view }) => [{ type: "restart", id: view.primary }],
+      isMade: (cluster, { view }) => cluster.node(view.primary).condition === "running",
       awaited: "the old primary to catch up and be admitted",
       obstacle: (cluster, { view }) => noMajority(cluster) || absent(cluster, view.primary),
       result: (cluster, { view: { primary: old } }) =>
@@ -134,6 +138,8 @@ const partition: Scene = {
     {
       button: "Split off the primary and one backup",
       actions: ({ view }) => [{ type: "partition", farSide: [view.primary, backupsOf(view).at(-1)!] }],
+      isMade: ({ network: { farSide } }, { view }) =>
+        NODES.filter((id) => farSide.has(id) === farSide.has(view.primary)).length < MAJORITY,
       awaited: "the majority to choose a view of its own",
       obstacle: (cluster, { view: { primary: old } }) =>
         noMajority(cluster) || notRunning(cluster, old) || notLeftBehind(cluster, old),
@@ -148,6 +154,7 @@ const partition: Scene = {
     {
       button: "Heal the partition",
       actions: () => [{ type: "partition", farSide: [] }],
+      isMade: ({ network: { farSide } }) => new Set(NODES.map((id) => farSide.has(id))).size === 1,
       awaited: "all nodes to be members again",
       obstacle: (cluster) => noMajority(cluster) || NODES.map((id) => absent(cluster, id)).find(Boolean),
       result: (cluster) =>
@@ -181,6 +188,9 @@ const duel: Scene = {
         ...bystandersOf(view).map((id) => ({ type: "kill", id }) as const),
         { type: "cutOff", id: rivalsOf(view)[1]! },
       ],
+      isMade: (cluster, { view }) =>
+        bystandersOf(view).every((id) => cluster.node(id).condition === "dead") &&
+        rivalsOf(view).every((id) => cluster.groupOf(id).length === 1),
       awaited: "both backups to send prepare",
       obstacle: (cluster, { view }) =>
         (cluster.views.newest!.vid > view.vid && `view ${view.vid + 1} is already decided`) ||
@@ -204,6 +214,7 @@ const duel: Scene = {
         ...bystandersOf(view).flatMap((id) => (id === view.primary ? [] : ({ type: "restart", id } as const))),
         { type: "reconnect", id: rivalsOf(view)[1]! },
       ],
+      isMade: ({ largestGroup }) => largestGroup.length >= MAJORITY,
       awaited: "one ballot to win",
       obstacle: noMajority,
       result: (cluster, { view }) => {
@@ -222,6 +233,9 @@ const duel: Scene = {
 const staleHolder = ({ clients, ledger }: Cluster): Client | undefined =>
   clients.find(({ token }) => token !== undefined && token < (ledger.lastAccepted?.token ?? 0));
 
+const isHolderPaused = ({ clients }: Cluster): boolean =>
+  clients.some(({ isPaused, token }) => isPaused && token !== undefined);
+
 const noWorker = (cluster: Cluster): Maybe =>
   noService(cluster) || (cluster.clients.every(notWorking) && "every client is paused or stopped");
 
@@ -238,11 +252,10 @@ const pausedHolder: Scene = {
     {
       button: "Pause the holder",
       actions: () => [{ type: "pauseHolder" }],
+      isMade: isHolderPaused,
       awaited: `the holder's session to expire, after ${SESSION_TTL_MS / 1000} s, and for the next holder to write`,
-      obstacle: (cluster) => {
-        const isHolderPaused = cluster.clients.some(({ isPaused, token }) => isPaused && token !== undefined);
-        return noWorker(cluster) || (!isHolderPaused && !cluster.pausesNextHolder && "no holder is paused");
-      },
+      obstacle: (cluster) =>
+        noWorker(cluster) || (!isHolderPaused(cluster) && !cluster.pausesNextHolder && "no holder is paused"),
       result: (cluster) => {
         const stale = staleHolder(cluster);
         return (
@@ -254,6 +267,7 @@ const pausedHolder: Scene = {
     {
       button: "Resume the old holder",
       actions: () => CLIENTS.map((id) => ({ type: "resume", id })),
+      isMade: (cluster) => staleHolder(cluster)?.isPaused === false,
       awaited: "the old holder to write",
       obstacle: (cluster) => staleHolder(cluster)?.isPaused && `${staleHolder(cluster)!.name} is paused`,
       result: (cluster) => {
@@ -283,13 +297,14 @@ const cachedLock: Scene = {
     {
       button: "Let bob ask for the lock",
       actions: () => [{ type: "start", id: "bob" }],
+      isMade: (cluster) => cluster.client("bob").wantsLock,
       awaited: "bob to get the lock",
       obstacle: (cluster) => noService(cluster) || notWorking(cluster.client("bob")),
       result: (cluster, { token }) =>
         cluster.client("bob").lastToken > token &&
         sentences(
           "The lock has passed to bob.",
-          cluster.revocation.latest?.holder === "ann" &&
+          cluster.revocation.shown?.holder === "ann" &&
             "First the primary had to revoke the cached lock of ann, in the steps that are listed below.",
         ),
     },

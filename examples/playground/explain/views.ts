@@ -5,9 +5,19 @@
 import type { View } from "viewstamp";
 import type { Cluster } from "../cluster/cluster.ts";
 import { MAJORITY } from "../cluster/settings.ts";
-import { type BallotRecord, compareBallots, type Instance, membersOf, type Proposal } from "../cluster/views.ts";
+import {
+  type BallotRecord,
+  compareBallots,
+  type Instance,
+  membersOf,
+  type Proposal,
+  type Refusal,
+} from "../cluster/views.ts";
 import type { BallotCard, ViewCard } from "../protocol.ts";
 import { ballotName, list, sentences } from "./words.ts";
+
+const MESSAGES = { prepare: "prepare", repeatedPrepare: "a repeated prepare", accept: "accept" };
+const REASONS = { hearsPrimary: "while in touch with the primary", higherBallot: "for a higher ballot" };
 
 export function viewCard(cluster: Cluster, instance: Instance): ViewCard {
   const { vid, decided, previous, winner, omitted } = instance;
@@ -24,7 +34,8 @@ export function viewCard(cluster: Cluster, instance: Instance): ViewCard {
     return { vid, ballots, omitted, title, text };
   }
   const proposal = winner!.proposal!;
-  return { vid, ballots, omitted, title, text: sentences(causeOf(proposal, previous), whyPrimary(decided, previous)) };
+  const text = sentences(causeOf(proposal, previous), whyMembers(proposal, previous), whyPrimary(decided, previous));
+  return { vid, ballots, omitted, title, text };
 }
 
 const viewName = (view: View): string => `${membersOf(view).join(" ")}, led by ${view.primary}`;
@@ -42,6 +53,26 @@ function causeOf({ view, author, suspicions, isRestartedPrimary }: Proposal, pre
   return causes || `An acceptor held an undecided value, so node ${author} ran a ballot to its end.`;
 }
 
+/** A suspicion only begins a ballot. The promises decide which members stay. */
+function whyMembers({ view, suspicions, promised }: Proposal, previous: View): string {
+  const [before, after] = [new Set(membersOf(previous)), new Set(membersOf(view))];
+  const kept = before.intersection(after);
+  const suspects = before.difference(after).intersection(suspicions);
+  const dropsPrimary = suspects.delete(previous.primary);
+  const [answered, silent] = [kept.intersection(promised), kept.difference(promised)];
+  const despite = answered.isDisjointFrom(suspicions) ? "" : ", even if suspected";
+  return sentences(
+    dropsPrimary && "A suspected primary is left out.",
+    suspects.size > 0 && `A ballot does not wait for a suspect's promise, which leaves out ${list(suspects)}.`,
+    after.size > kept.size
+      ? `The admission keeps ${list(kept)}.`
+      : sentences(
+          answered.size > 0 && `The members that promised in time stay${despite}: ${list(answered)}.`,
+          silent.size > 0 && `A view needs ${MAJORITY} members, so it keeps ${list(silent)} without a promise.`,
+        ),
+  );
+}
+
 function whyPrimary(view: View, previous: View): string {
   if (view.primary === previous.primary) return `Node ${view.primary} is still a member, so it stays the primary.`;
   if (!membersOf(view).includes(previous.primary))
@@ -51,13 +82,19 @@ function whyPrimary(view: View, previous: View): string {
 
 function ballotCard(instance: Instance, record: BallotRecord): BallotCard {
   const { ballot, promised, accepted, refusals, proposal } = record;
-  const refusers = Map.groupBy(refusals.keys(), (id) => refusals.get(id)!);
-  const reasons = { hearsPrimary: "while in touch with the primary", higherBallot: "for a higher ballot" };
+  const refused = (message: Refusal["message"]): string[] => {
+    const ofMessage = refusals.values().filter((refusal) => refusal.message === message);
+    return [...Map.groupBy(ofMessage, ({ reason }) => reason)].map(
+      ([reason, all]) => `Refused ${MESSAGES[message]}: ${list(all.map(({ id }) => id))}, ${REASONS[reason]}.`,
+    );
+  };
   const lines = [
     `Prepare: sent by ${ballot.node}.`,
+    ...refused("prepare"),
     `Promised: ${list(promised)}.`,
-    ...[...refusers].map(([reason, ids]) => `Refused: ${list(ids)}, ${reasons[reason]}.`),
+    ...refused("repeatedPrepare"),
     ...(proposal === undefined ? [] : [valueLine(instance, record, proposal), `Accepted: ${list(accepted)}.`]),
+    ...refused("accept"),
     `Outcome: ${outcomeOf(instance, record)}.`,
   ];
   return { name: ballotName(ballot), isWinner: record === instance.winner, lines };

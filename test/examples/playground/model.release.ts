@@ -69,10 +69,9 @@ test("a failover scene says why it cannot go on, and goes on after a repair", as
   assert.is(visitor.report.guide.scene, undefined);
 });
 
-test("a partition scene notices that the visitor has healed it", async () => {
+test("a partition scene notices that the visitor has healed it too early", async () => {
   await start("A partition");
-  assert.match(await next(), /Node a is still in view 1/);
-  await visitor.press("Heal");
+  await visitor.press(visitor.report.guide.button, "Heal");
   assert.is(visitor.report.guide.text, "The scene cannot go on, because node a is in touch with a majority.");
 });
 

@@ -109,7 +109,7 @@ function readPage() {
       })),
     })),
     request: trace(region("A request")),
-    revocation: trace(region("The latest revocation")),
+    revocation: trace(region("A revocation")),
   };
 }
 
@@ -174,6 +174,77 @@ test("each scene leads to the next by one button, which keeps the focus", async 
       await visitor.press(guide.button);
     }
   }
+});
+
+test("each scene goes on if the visitor makes its steps with the other buttons", async () => {
+  const holder = () => visitor.report.clients.find(({ text }) => /has token/.test(text));
+  const says = async (names: string[], ending: RegExp) => {
+    await ready();
+    await visitor.press(...names);
+    assert.not.match(visitor.report.guide.text, "cannot go on");
+    await ready();
+    assert.match(visitor.report.guide.text, ending);
+  };
+  await visitor.press("A failover");
+  await says(["Kill a"], /in place of node a/);
+  await says(["Restart a"], /a is a member/);
+  await visitor.press("A partition");
+  await says(["Partition"], /a is still in view 1/);
+  await says(["Move a", "Heal"], /All nodes are members/);
+  await visitor.press("Two proposers");
+  await says(["Kill a", "Kill d", "Kill e", "Cut off c"], /compete/);
+  await says(["Restart d", "Restart e", "Reconnect c"], /decided view 2/);
+  await visitor.press("A paused lock holder");
+  await visitor.until("a holder", holder);
+  const { name } = holder();
+  await says([`Pause ${name}`], /still has token/);
+  await says([`Resume ${name}`], /refused token/);
+  await visitor.press("A cached lock");
+  await says(["Start bob"], /had to revoke/);
+});
+
+test("a revocation stays until the visitor follows the latest", async () => {
+  await visitor.press("A cached lock");
+  await ready();
+  await visitor.press("Let bob ask for the lock");
+  await ready();
+  const { revocation } = visitor.report;
+  assert.is(revocation.steps.length, 5);
+  await visitor.wait(5000);
+  assert.equal(visitor.report.revocation, revocation);
+  await screenshot("revocation");
+  await visitor.press("Follow the latest revocation");
+  assert.is.not(visitor.report.revocation.text, revocation.text);
+});
+
+test("a view says why suspected members stay, and why the others are left out", async () => {
+  await visitor.press("Start over");
+  await visitor.wait(1500);
+  await visitor.press(...[..."abcde"].map((id) => `Cut off ${id}`));
+  await visitor.wait(5000);
+  await visitor.press(...[..."abcde"].map((id) => `Reconnect ${id}`));
+  await visitor.until("view 2", () => visitor.world.newest.vid > 1);
+  const { title, text } = visitor.report.views.find(({ vid }) => vid === 2);
+  await screenshot("suspects");
+  assert.is(title, "a b c, led by a");
+  assert.match(
+    text,
+    "which leaves out d and e. The members that promised in time stay, even if suspected: a, b and c.",
+  );
+});
+
+test("a ballot says which message a node has refused", async () => {
+  await visitor.press("Two proposers");
+  for (const step of ["Leave two backups alive, and apart", "Bring back the voters"]) {
+    await ready();
+    await visitor.wait(1500);
+    await visitor.press(step);
+  }
+  await ready();
+  await screenshot("refusal");
+  const refusals = await page.locator("details[open] li", { hasText: "Refused" }).allTextContents();
+  assert.ok(refusals.length > 0);
+  for (const line of refusals) assert.match(line, /^Refused (prepare|a repeated prepare|accept): /);
 });
 
 test("a button keeps the focus when its meaning changes, and so does an open view", async () => {

@@ -71,8 +71,8 @@ export function probe(playground, clock) {
     spy(cluster.ledger, "write", (by, token) => own.push({ write: { by, token } }));
     spy(cluster.network.traffic, "arrived", (message, from, to) => {
       own.findLast(({ action }) => action).routes[`${from} ${to}`] = true;
-      const { type, instance, ballot, vid, seqno, session, number } = message;
-      if (["promise", "invoked", "request", "reply", "notice"].includes(type))
+      const { type, instance = message.view?.vid + 1, ballot, vid, seqno, session, number } = message;
+      if (["promise", "prepare", "accept", "invoked", "request", "reply", "notice"].includes(type))
         own.push({
           from,
           to,

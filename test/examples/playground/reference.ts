@@ -138,6 +138,14 @@ const hasProposed = (w, change, id) => proposalsOf(w, change).some((vote) => vot
 const winnerOf = (w, vid) =>
   w.views[vid] && proposalsOf(w, { vid }).findLast(({ id }) => id === w.views[vid].decider)?.name;
 
+/** For each ballot that proposed the view, the nodes whose promise its proposer had when it stored the proposal. */
+const promisersOf = (w, change) =>
+  proposalsOf(w, change).map(({ id, name, at }) => {
+    const isOfBallot = (one) => one.instance === change.vid && nameOf(one.ballot) === name && one.at < at;
+    return [id, ...w.arrivals("promise").flatMap((one) => (isOfBallot(one) ? one.from : []))];
+  });
+const keptOf = ({ view, added }) => idsOf(view).filter((id) => !added.includes(id));
+
 const VIEW = {
   "Ballots have come from (.*)": (w, { vid }, ids) =>
     !w.views[vid] && idsIn(ids).every((id) => votesOf(w, vid, "promised").some(({ name }) => name.endsWith(`${id})`))),
@@ -152,14 +160,26 @@ const VIEW = {
     idsOf(change.previous).includes(suspect) &&
     (!/refuses/.test(reason) || w.events.some(({ action }) => action?.type === "kill" && action.id === suspect)),
   "No promise came in time from (.*)": (w, change, ids) =>
-    proposalsOf(w, change).some(({ name, at }) => {
-      const promises = w
-        .arrivals("promise")
-        .filter((one) => one.instance === change.vid && nameOf(one.ballot) === name);
-      return idsIn(ids).every(
-        (id) => change.dropped.includes(id) && !promises.some((one) => one.from === id && one.at < at),
-      );
-    }),
+    promisersOf(w, change).some((all) => idsIn(ids).every((id) => change.dropped.includes(id) && !all.includes(id))),
+  "A suspected primary is left out": (_, { previous, dropped }) => dropped.includes(previous.primary),
+  "A ballot does not wait for a suspect's promise, which leaves out (.*)": (w, change, ids) =>
+    hasProposed(w, change, change.previous.primary) && idsIn(ids).every((id) => change.dropped.includes(id)),
+  "The admission keeps (.*)": (_, change, ids) => change.added.length > 0 && same(idsIn(ids), keptOf(change)),
+  "The members that promised in time stay(?:, even if suspected)?: (.*)": (w, change, ids) =>
+    promisersOf(w, change).some((all) =>
+      same(
+        idsIn(ids),
+        keptOf(change).filter((id) => all.includes(id)),
+      ),
+    ),
+  "A view needs 3 members, so it keeps (.*) without a promise": (w, change, ids) =>
+    change.dropped.length === 0 &&
+    promisersOf(w, change).some((all) =>
+      same(
+        idsIn(ids),
+        keptOf(change).filter((id) => !all.includes(id)),
+      ),
+    ),
   "(.) had caught up as a learner, so (.) admitted it": (w, change, learner, id) =>
     same(change.added, [learner]) && change.previous.primary === id && hasProposed(w, change, id),
   "An acceptor held an undecided value, so (.) ran a ballot to its end": (w, change, id) =>
@@ -193,12 +213,21 @@ const BALLOT = {
     ballot.name.endsWith(`${id})`) && votersOf(w, ballot, "promised")[0] === id,
   "Promised: (.*)": (w, ballot, ids) => same(idsIn(ids), votersOf(w, ballot, "promised")),
   "Accepted: (.*)": (w, ballot, ids) => same(idsIn(ids), votersOf(w, ballot, "accepted")),
-  "Refused: (.*), (while in touch with the primary|for a higher ballot)": (w, { vid, name }, ids, reason) =>
+  "Refused (prepare|a repeated prepare|accept): (.*), (while in touch with the primary|for a higher ballot)": (
+    w,
+    { vid, name },
+    message,
+    ids,
+    reason,
+  ) =>
     idsIn(ids).every((id) => {
-      const last = w.events.findLast(
-        ({ from, sent }) => from === id && sent?.instance === vid && nameOf(sent.ballot) === name,
-      );
-      return last.sent.sticky === reason.startsWith("while");
+      const isOfBallot = (one) => one?.instance === vid && nameOf(one.ballot) === name;
+      const asked = w.arrivals(message.split(" ").at(-1)).filter((one) => one.to === id && isOfBallot(one));
+      const [promise] = votesOf(w, vid, "promised", name).filter((vote) => vote.id === id);
+      const fits = (at) => message === "accept" || promise?.at < at === (message !== "prepare");
+      const isRefusal = ({ from, sent }, at) =>
+        from === id && isOfBallot(sent) && sent.sticky === reason.startsWith("while") && at > asked[0]?.at && fits(at);
+      return w.events.some(isRefusal) && (message !== "a repeated prepare" || asked.length > 1);
     }),
   "Value: (.*)": (w, ballot, value) => valueIn(w, ballot) === value,
   "No promise had reported a value, so (.) built this one": (w, ballot, id) =>
@@ -404,7 +433,7 @@ export function falsehoods(report, w: World): string[] {
     say(VIEW, text, { vid, view, previous, added, dropped });
     show(
       `what view ${vid} leaves unexplained`,
-      [...added, ...dropped].filter((id) => !idsIn(text).includes(id)),
+      (view && previous ? [...idsOf(view), ...dropped] : []).filter((id) => !idsIn(text).includes(id)),
       [],
     );
     show(`the winner of view ${vid}`, ballots.find(({ isWinner }) => isWinner)?.name, winnerOf(w, vid));

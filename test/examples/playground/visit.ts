@@ -37,6 +37,7 @@ function buttonsOf({ nodes, network, clients, guide }: Report): { kind: Kind; na
     ...["acquire", "release"].map((command) => {
       return { kind: "follow", name: `Follow the latest ${command}`, action: { type: "follow", command } };
     }),
+    { kind: "follow", name: "Follow the latest revocation", action: { type: "followRevocation" } },
     { kind: "next", name: guide.button, action: { type: "next" } },
     ...guide.scenes.map((scene) => ({ kind: "scene", name: scene, action: { type: "begin", scene } })),
     { kind: "scene", name: "Start over", action: { type: "startOver" } },
