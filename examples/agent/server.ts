@@ -46,15 +46,16 @@ web.get("/", (c) => c.html(readFileSync(new URL("index.html", import.meta.url), 
 web.get("/credits", async (c) => c.json(await machines.ledger.left(group)));
 web.get("/approvals", async (c) => c.json((await jobs.list("agent", { group, awaits: "approval" })).jobs));
 const task = web.basePath("/tasks/:id");
+task.put("/", async (c, next) => ((await c.req.text()).trim() === "" ? c.text("the task is empty", 400) : next()));
 task.put("/", async (c) => c.json(await jobs.add("agent", await c.req.text(), { id: c.req.param("id"), group })));
 task.put("/approvals/:turn", async (c) => {
   const { id, turn } = c.req.param();
   return c.json(await jobs.send("agent", id, `approval ${turn}`, (await c.req.text()) === "yes"));
 });
-task.get("/approvals/:turn", async (c) => {
-  const { id, turn } = c.req.param();
-  return c.json((await jobs.stepResult("agent", id, `approval ${turn}`)) ?? null);
-});
+task.get("/approvals/:turn", async (c) =>
+  c.json((await jobs.stepResult("agent", c.req.param("id"), `approval ${c.req.param("turn")}`)) ?? null),
+);
+task.get("/state", async (c) => c.json((await jobs.get("agent", c.req.param("id")))?.state ?? null));
 task.get("/transcript", async (c) => c.json(await jobs.result("agent", c.req.param("id"))));
 task.get("/events", ({ req }) => jobs.events("agent", req.param("id"), new Request(req.raw, { signal: stop.signal })));
 const server = serve({ fetch: web.fetch, port: Number(PORT), hostname }, () =>

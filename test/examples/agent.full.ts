@@ -5,6 +5,7 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { connectJobs } from "../../src/entry/jobs.ts";
 import { launchChromium } from "../harness/chromium.ts";
 import { until } from "../harness/until.ts";
 import { HANG_MS } from "../harness/within.ts";
@@ -161,6 +162,40 @@ test("one click is one task and one answer, selected text stays, and an idle pag
   await page.getByText("The task is done.").waitFor();
   assert.equal([(await transcriptOn(page))[3], faults], ["The mail is sent.", []]);
   assert.is(await (await fetch(`${url}credits`)).json(), 98);
+});
+
+test("a task that waits for its turn says so, and a task of only spaces is refused", async () => {
+  await using browser = await launchChromium();
+  await using main = startExample("agent/main.ts");
+  const url = await main.printed(/Open (\S+) /);
+  const faults = [];
+  const page = await newPage(browser, faults);
+  await page.goto(url);
+  await page.getByLabel("Task").fill(" \u00a0 ");
+  assert.ok(await page.getByRole("button", { name: "Start" }).isDisabled());
+  await page.evaluate('document.querySelector("form").requestSubmit()');
+  await page.getByRole("alert").getByText("That was refused: it is empty").waitFor();
+  assert.equal([page.url(), await (await fetch(`${url}credits`)).json()], [url, 100]);
+
+  // A paused group keeps the task waiting for as long as the test needs, which busy slots would not.
+  const node = await main.printed(/a: its dashboard is at http(\S+)\/ui/);
+  await using jobs = await connectJobs({ cluster: `ws${node}` });
+  await jobs.pause("agent", { group: "ada" });
+  await page.evaluate(`{
+    const state = document.querySelector("#state");
+    window.states = new Set();
+    new MutationObserver(() => states.add(state.textContent)).observe(state, { childList: true });
+  }`);
+  await page.getByLabel("Task").fill("Wait.");
+  await page.getByRole("button", { name: "Start" }).click();
+  await page.getByText("The task waits for its turn.").waitFor();
+  await screenshot(page, "agent-waiting");
+  assert.not.match(await page.evaluate("[...states].join()"), "died");
+  await page.route("**/state", (route) => route.fulfill({ json: "running" }));
+  await page.getByText("If the writing copy has died").waitFor();
+  await jobs.resume("agent", { group: "ada" });
+  await page.getByText("The agent waits for you.").waitFor();
+  assert.equal(faults, []);
 });
 
 test("the page connects again after a load balancer's error page", async () => {
