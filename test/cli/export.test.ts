@@ -197,6 +197,7 @@ test("a failure or an interruption leaves no file", async () => {
   const interruption = new AbortController();
   const interrupted = writeDatabase(file, interruption.signal, async (database, pause) => {
     database.exec("CREATE TABLE begun (a)");
+    assert.is(readdirSync(directory).length, 1, "a full disk would leave a journal behind");
     interruption.abort(new Error("interrupted"));
     await pause();
     assert.unreachable();

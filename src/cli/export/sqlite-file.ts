@@ -60,8 +60,8 @@ export async function writeDatabase<Result>(
       await runAsync(checkFreeSpace(disk));
     };
     using database = new DatabaseSync(temporary);
-    // A failure discards the whole file, so it needs no journal.
-    database.exec("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; BEGIN");
+    // A failure discards the whole file, so it needs no journal on disk. New pages take none in memory.
+    database.exec("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF; BEGIN");
     const result = await fill(database, pause);
     database.exec("COMMIT");
     await handle.sync();
