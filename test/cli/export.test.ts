@@ -192,7 +192,7 @@ test("a failure or an interruption leaves no file", async () => {
   const file = join(directory, "out.db");
   const from = (backup: string) => viewstamp("snapshot", "export", backup, "--sqlite", file);
   saysOnly(await from(fileWith("cut.backup", readFileSync(backupOf(small())).subarray(0, -9))), 6, /corrupt/);
-  // Its blocks are intact, so the rows are written before the fault shows.
+  // Its blocks are intact, so the fault shows only once the new file is begun.
   saysOnly(await from(backupOf(small(), (chunks) => chunks.slice(0, -1))), 1, /its end is missing/);
   const interruption = new AbortController();
   const interrupted = writeDatabase(file, interruption.signal, async (database, pause) => {

@@ -5,7 +5,7 @@
 import { dirname, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { chainOf } from "../../kernel/machine/chain.ts";
-import { SnapshotRestoration } from "../../kernel/machine/snapshot.ts";
+import { type Restorable, SnapshotRestoration } from "../../kernel/machine/snapshot.ts";
 import { SYSTEM_MACHINE, withoutSystem } from "../../kernel/protocol/machine-versions.ts";
 import { StateRestoration } from "../../kernel/rsm/state/state-chunks.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
@@ -18,14 +18,14 @@ import { type Backup, readBackupChunk } from "../offline/backup.ts";
 import { viewstampText } from "../output/log-report.ts";
 import { columns } from "../output/table.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { KeySurvey } from "./key-survey.ts";
 import { MachineExport } from "./machine-export.ts";
-import { type ExportedTable, entryCells, SqlTables } from "./sql-tables.ts";
+import { type ExportedTable, SqlTables } from "./sql-tables.ts";
 import { checkUnused, writeDatabase } from "./sqlite-file.ts";
 
 /** Progress is shown after this many further rows, or bytes of the backup. */
 const PROGRESS_ROWS = 50_000;
 const PROGRESS_BYTES = 32 << 20;
-const KEYS_PER_PAUSE = 250;
 
 interface Exported {
   readonly tables: readonly ExportedTable[];
@@ -79,37 +79,47 @@ async function fill(
     return pause();
   };
 
+  const survey = new KeySurvey();
+  const { header, sessions } = await readState(backup, source, (name) => (name === "kv" ? survey : undefined), pause);
+  const { store } = survey;
   const machines: MachineExport[] = [];
-  const state = restorationOf(backup, (name) => {
-    machines.push(new MachineExport(name, tables));
+  const begin = (name: string): MachineExport => {
+    machines.push(new MachineExport(name, tables, name === "kv" && store ? { store, now: header.time } : undefined));
     return machines.at(-1)!;
+  };
+  await readState(backup, source, begin, reached);
+  const notExported = machines.flatMap((machine) => machine.omissions());
+  return { tables: tables.finish(), notExported: sessions.size > 0 ? [...notExported, "the sessions"] : notExported };
+}
+
+/**
+ * Passes the encoded values of each machine to what `begin` returns for it. This takes any version of any machine, but
+ * no feature level that this release lacks, because that may change the formats.
+ */
+async function readState(
+  backup: Backup,
+  source: string,
+  begin: (machine: string) => { take(value: Uint8Array): void } | undefined,
+  reached: (bytes: number) => Promise<void>,
+): Promise<ReturnType<StateRestoration["finish"]>> {
+  const supported = [
+    ...withoutSystem(backup.info.machines).map(({ name, version }) => ({ name, versions: [version] })),
+    { name: SYSTEM_MACHINE, versions: chainOf(systemOfServices()).map(({ version }) => version) },
+  ];
+  const machines = supported.map(({ name, versions }): Restorable => {
+    const restoration: Restorable["restoration"] = () => {
+      const reader = begin(name);
+      return { encodedChunk: (value) => reader?.take(value), chunk: () => {}, finish: () => ({}) };
+    };
+    return { name, versions, restoration, replaceState: () => {} };
   });
+  const state = new StateRestoration(new SnapshotRestoration(machines, { supported }, () => {}));
   const disk = fileDisk(dirname(resolve(source)));
   for (const [index, offset] of backup.offsets.entries()) {
     state.chunk(await runAsync(readBackupChunk(disk, backup, index)));
     await reached(offset);
   }
-  const { header, sessions } = state.finish();
+  const rest = state.finish();
   state.checkMachine();
-
-  for (const { name, keys } of machines) {
-    if (keys === undefined) continue;
-    const table = tables.add(name, undefined);
-    for (const entry of keys.entriesAt(header.time)) {
-      table.insert(entryCells(entry));
-      if (table.rows % KEYS_PER_PAUSE === 0) await reached(backup.bytes);
-    }
-  }
-  const notExported = machines.flatMap((machine) => machine.omissions());
-  return { tables: tables.finish(), notExported: sessions.size > 0 ? [...notExported, "the sessions"] : notExported };
-}
-
-/** Takes any version of any machine, but no feature level that this release lacks, because that may change formats. */
-function restorationOf({ info }: Backup, begin: (machine: string) => MachineExport): StateRestoration {
-  const supported = [
-    ...withoutSystem(info.machines).map(({ name, version }) => ({ name, versions: [version] })),
-    { name: SYSTEM_MACHINE, versions: chainOf(systemOfServices()).map(({ version }) => version) },
-  ];
-  const machines = supported.map((one) => ({ ...one, restoration: () => begin(one.name), replaceState: () => {} }));
-  return new StateRestoration(new SnapshotRestoration(machines, { supported }, () => {}));
+  return rest;
 }

@@ -3,18 +3,15 @@
  * SQLite as they arrive.
  * @module
  */
-import type { EncodedRestoration } from "../../kernel/machine/parts.ts";
 import type { Key } from "../../kernel/machine/table-keys.ts";
 import { HOLEY_TABLES_FORMAT, MARKED_TABLES_FORMAT, TABLES_FORMAT } from "../../kernel/machine/table-state.ts";
 import { badMessage, Reader } from "../../kernel/protocol/codec/bytes.ts";
 import { decodeStored } from "../../kernel/protocol/codec/stored.ts";
 import { readValue } from "../../kernel/protocol/codec/values.ts";
-import { hasCode } from "../../kernel/protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";
-import { storeOf } from "../../services/kv/state.ts";
-import { StoreRestoration } from "../../services/kv/state-snapshot.ts";
-import { type KvEntry, unpacked } from "../../services/kv/values.ts";
-import { rowCells, type SqlTable, type SqlTables } from "./sql-tables.ts";
+import type { Store } from "../../services/kv/state.ts";
+import { entriesIn } from "./key-survey.ts";
+import { entryCells, rowCells, type SqlTable, type SqlTables } from "./sql-tables.ts";
 
 const TABLE_FORMATS: readonly unknown[] = [TABLES_FORMAT, MARKED_TABLES_FORMAT, HOLEY_TABLES_FORMAT];
 /** A longer first value names no format. It may be a whole state, and is not decoded. */
@@ -32,51 +29,32 @@ interface Contents {
   omissions(): string[];
 }
 
-export class MachineExport implements EncodedRestoration {
-  readonly name: string;
+/** What the survey has found, and the replicated time of the snapshot. */
+export interface SurveyedKeys {
+  readonly store: Store;
+  readonly now: number;
+}
+
+export class MachineExport implements Contents {
+  readonly #name: string;
   readonly #tables: SqlTables;
-  /** Chosen by the first value. */
+  /** Chosen by the first value, unless the machine holds the keys. */
   #contents: Contents | undefined;
 
-  constructor(name: string, tables: SqlTables) {
-    this.name = name;
+  constructor(name: string, tables: SqlTables, keys: SurveyedKeys | undefined) {
+    this.#name = name;
     this.#tables = tables;
+    if (keys !== undefined) this.#contents = keyContents(tables.add(name, undefined), keys);
   }
 
-  encodedChunk(value: Uint8Array): void {
-    if (this.#contents !== undefined) return this.#take(value);
-    const format = value.length <= MAX_FORMAT_BYTES ? decodeStored(value) : undefined;
-    if (TABLE_FORMATS.includes(format)) this.#contents = new Tables(this.name, this.#tables);
-    else {
-      this.#contents = this.name === "kv" ? new Keys() : opaque(this.name);
-      this.#take(value);
-    }
-  }
-
-  chunk(): never {
-    throw badMessage("an export takes encoded values");
-  }
-
-  finish(): object {
-    return this;
-  }
-
-  get keys(): Keys | undefined {
-    return this.#contents instanceof Keys ? this.#contents : undefined;
+  take(value: Uint8Array): void {
+    if (this.#contents !== undefined) return this.#contents.take(value);
+    const hasTables = value.length <= MAX_FORMAT_BYTES && TABLE_FORMATS.includes(decodeStored(value));
+    this.#contents = hasTables ? new Tables(this.#name, this.#tables) : opaque(this.#name);
   }
 
   omissions(): string[] {
-    return (this.#contents ?? opaque(this.name)).omissions();
-  }
-
-  #take(value: Uint8Array): void {
-    try {
-      this.#contents!.take(value);
-    } catch (error) {
-      // A user's machine may be named `kv`, and have a format of its own.
-      if (this.keys === undefined || !hasCode(error, "BadMessage")) throw error;
-      this.#contents = opaque(this.name);
-    }
+    return (this.#contents ?? opaque(this.#name)).omissions();
   }
 }
 
@@ -125,22 +103,14 @@ function insertSlice(table: SqlTable, bytes: Uint8Array): void {
     table.insert(rowCells(readValue(slice) as Key, decodeStored(slice.block())));
 }
 
-/** The keys are restored as on a node, because what follows them in the snapshot tells which have expired. */
-class Keys implements Contents {
-  readonly #restoration: StoreRestoration = new StoreRestoration();
-
-  take(value: Uint8Array): void {
-    this.#restoration.encodedChunk(value);
-  }
-
-  *entriesAt(now: number): Generator<KvEntry> {
-    const store = storeOf(this.#restoration.finish());
-    for (const [key, kept] of store.entries.entries())
-      if (!store.isExpired(key, now)) yield { key, ...unpacked(key, kept) };
-  }
-
-  omissions(): string[] {
-    const { attributes, deletedFences } = storeOf(this.#restoration.finish());
-    return attributes.size + deletedFences.size > 0 ? ["the TTLs, sessions and fencing tokens of keys"] : [];
-  }
+function keyContents(table: SqlTable, { store, now }: SurveyedKeys): Contents {
+  return {
+    take(encoded) {
+      const slice = decodeStored(encoded);
+      if (!Array.isArray(slice)) return;
+      for (const entry of entriesIn(slice)) if (!store.isExpired(entry.key, now)) table.insert(entryCells(entry));
+    },
+    omissions: () =>
+      store.attributes.size + store.deletedFences.size > 0 ? ["the TTLs, sessions and fencing tokens of keys"] : [],
+  };
 }
