@@ -1,11 +1,13 @@
 /**
  * Watchers and live queries as a load. Each client watches a chain of transactions while it adds to the chain, and
- * follows two live queries whose results only rise: one that is woken by name, and one that is run in passes.
+ * follows two live queries whose results only rise: one that is woken by name, and one that is run in passes. Two
+ * stores show the head of the chain, and must agree.
  * @module
  */
 
 import type { LiveOptions } from "../../../../src/kernel/client/contract.ts";
 import { liveQuery } from "../../../../src/kernel/client/live.ts";
+import { storesOf } from "../../../../src/kernel/client/store.ts";
 import { ViewstampError } from "../../../../src/kernel/protocol/errors.ts";
 import { watch } from "../../../../src/services/kv/client/watch.ts";
 import type { KvVersioned } from "../../../../src/services/kv/machine.ts";
@@ -44,6 +46,8 @@ class Watching {
   readonly #random: Random;
   readonly #violated: Violated;
   readonly #ended = new AbortController();
+  /** Checks the stores, which must have at least this head. */
+  #checkStores = (_head: number): void => {};
 
   constructor(proc: ClientProcess, violated: Violated) {
     this.#proc = proc;
@@ -52,7 +56,7 @@ class Watching {
   }
 
   async lane(): Promise<void> {
-    const subscribers = [this.#watch(), this.#live(HEAD), this.#live(TOTAL)];
+    const subscribers = [this.#watch(), this.#live(HEAD), this.#live(TOTAL), this.#stores()];
     for (let write = 1; write <= WRITES_PER_CLIENT; write++) {
       await this.#proc.sleep(this.#random.pick([0, 0, 30, 400]));
       await this.#write();
@@ -91,6 +95,28 @@ class Watching {
     return subscriber;
   }
 
+  #stores(): Subscriber {
+    const subscriber = { name: "a store", rule: 23, question: HEAD, reached: -1 };
+    const storeOf = (query: string, input: unknown) => storesOf(this.#proc.core, "kv", query, { live() {} })(input);
+    const stores = [storeOf("get", HEAD_KEY), storeOf("getMany", [HEAD_KEY])];
+    this.#checkStores = (atLeast) => {
+      const snapshots = stores.map((store) => store.getSnapshot());
+      for (const { error } of snapshots)
+        if (error !== undefined && !isTooNew(error) && error.code !== "Closed")
+          this.#violated(23, `a store has ${String(error)}`);
+      const heads = snapshots.filter(({ isLive }) => isLive).map(({ value }) => numberIn([value].flat()[0]));
+      if (heads.some((head) => head !== heads[0] || head < Math.max(atLeast, subscriber.reached)))
+        this.#violated(23, `stores show ${heads} after ${subscriber.reached}, and must have ${atLeast}`);
+      subscriber.reached = heads[0] ?? subscriber.reached;
+    };
+    for (const store of stores)
+      this.#ended.signal.addEventListener(
+        "abort",
+        store.subscribe(() => this.#checkStores(0)),
+      );
+    return subscriber;
+  }
+
   async #follow<Item>(
     { name, rule }: Subscriber,
     subscribe: (options: LiveOptions) => AsyncIterable<Item>,
@@ -122,7 +148,10 @@ class Watching {
         value === undefined ? { key, delete: true } : { key, value: value.padEnd(length) },
       );
       const checks = [{ key: HEAD_KEY, version: head?.version ?? 0 }];
-      await core.execute("kv", "transact", { checks, writes }, CALL_OPTIONS);
+      const optimistic = this.#random.chance(0.5) ? () => {} : undefined;
+      await core.execute("kv", "transact", { checks, writes }, { ...CALL_OPTIONS, optimistic });
+      // If the check has failed, another client has written this head.
+      if (optimistic !== undefined) this.#checkStores(numberIn(head) + 1);
     } catch (error) {
       if (!(error instanceof ViewstampError)) throw error;
     }
