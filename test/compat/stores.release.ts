@@ -48,21 +48,21 @@ test("mounted stores follow every mix of nodes, and agree whenever all nodes are
     await using page = await connect(fresh);
     await using oldPage = await connect(old);
     const [patched, one, other, oldStore] = [...[0, 1, 2].map((at) => page.count.store(at)), oldPage.count.store(0)];
-    const valueOf = (store) => store.getSnapshot().value;
+    const shownBy = (store) => store.getSnapshot().value;
     const looks = [];
     for (const store of [patched, one, other, oldStore])
-      store.subscribe(() => looks.push([patched, one, other].map(valueOf)));
+      store.subscribe(() => looks.push([patched, one, other].map(shownBy)));
 
     const check = async (haveStreams: boolean) => {
       const count = await oldPage.add();
       await one.sync();
-      assert.equal([patched, one, other].map(valueOf), [count, count, count]);
+      assert.equal([patched, one, other].map(shownBy), [count, count, count]);
       looks.length = 0;
       await page.add(undefined, { optimistic: (update) => update(patched, (value) => value + 1) });
-      assert.equal([patched, one, other].map(valueOf), [count + 1, count + 1, count + 1]);
+      assert.equal([patched, one, other].map(shownBy), [count + 1, count + 1, count + 1]);
       assert.ok(looks.every(([value]) => value === count + 1));
       if (haveStreams) assert.ok(looks.every(([, first, second]) => first === second));
-      await until("the old page has the write", () => valueOf(oldStore) === count + 1);
+      await until("the old page has the write", () => shownBy(oldStore) === count + 1);
     };
     await check(false);
     for (const release of [fresh, old])

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build, stop, transform } from "esbuild";
 import { Window } from "happy-dom";
-import { compile } from "svelte/compiler";
+import * as svelte from "svelte/compiler";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -100,7 +100,7 @@ test("the hook renders on a server, and hydrates after its store has a result", 
 
 test("the Svelte component renders on a server, and follows its store in the page", async () => {
   const source = sampleOf("svelte", ".store(");
-  const compiled = (generate) => compile(source, { generate }).js.code;
+  const compiled = (generate) => svelte.compile(source, { generate }).js.code;
   const server = await load("server", `${compiled("server")}\nexport { render } from "svelte/server";`, "node");
   const browser = await load(
     "page",
