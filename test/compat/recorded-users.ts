@@ -7,6 +7,7 @@ import * as v from "valibot";
 import { decodeReply, encodeCall } from "../../src/kernel/protocol/calls.ts";
 import { Random } from "../../src/testing/simulator/world/random.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
+import { tableDigests } from "../harness/table-digests.ts";
 import type { Loose } from "../services/jobs/support.ts";
 import { drained, SYSTEM } from "../state/replica.ts";
 import { inLayoutOf } from "./layout.ts";
@@ -110,7 +111,7 @@ export class UserReplica {
       result,
       state: decodeReply(this.#query(entry, "dump")),
       writes,
-      tableDigests: this.#machine.tableDigests(),
+      tableDigests: tableDigests(this.#machine),
       stateDigest: this.#machine.stateDigest(),
       snapshot: this.snapshot(),
     };

@@ -113,6 +113,31 @@ compiles("an index is checked against its table, and by against its parts", () =
   accounts.by("byTag");
 });
 
+compiles("an index gets the key, and a generator's entries have their parts", () => {
+  const byName = (_account: Account, name: string) => [name.toLowerCase()] as const;
+  function* byTag(account: ReadonlyRow<Account>, name: string) {
+    for (const tag of account.tags) yield [tag, name.length] as const;
+  }
+  const init = () => ({ accounts: new Table<string, Account>() });
+  const bank = { name: "bank", version: 1, init, commands: {} } as const;
+  defineMachine({ ...bank, indexes: { accounts: { byName, byTag } } });
+  // @ts-expect-error
+  defineMachine({ ...bank, indexes: { accounts: { byId: (_account: Account, id: number) => [id] } } });
+  function* bare(account: Account) {
+    yield* account.tags;
+  }
+  // @ts-expect-error
+  defineMachine({ ...bank, indexes: { accounts: { bare } } });
+
+  const { accounts } = init();
+  const [named] = accounts.by(byName, ["ada"]).toArray();
+  yes<Same<typeof named, [string, ReadonlyRow<Account>] | undefined>>();
+  const [tagged] = accounts.by(byTag, ["gold"], { after: ["gold", 3, "ada"] }).toArray();
+  yes<Same<typeof tagged, [string, ReadonlyRow<Account>, readonly [string, number]] | undefined>>();
+  // @ts-expect-error
+  accounts.by(byTag, [5]);
+});
+
 compiles("the type of a row reaches the client, also after a migration", async () => {
   const first = defineMachine({ name: "bank", version: 1, init: () => new Map<string, Account>(), commands: {} });
   const bank = defineMachine({

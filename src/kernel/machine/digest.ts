@@ -7,7 +7,10 @@ import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import type { MachineDigester, SupportedVersions } from "../protocol/machine.ts";
 import { crc32 } from "../util/crc32.ts";
 import { indexesIfHoles } from "../util/holes.ts";
+import type { HandlerRules } from "./handler-rules.ts";
 import { SnapshotRestoration } from "./snapshot.ts";
+import { isIndexHead } from "./table-restoration.ts";
+import { isTablesFormat } from "./table-state.ts";
 
 export function digester(supported: readonly SupportedVersions[]): MachineDigester {
   const digests = new Map<string, number>();
@@ -20,9 +23,10 @@ export function digester(supported: readonly SupportedVersions[]): MachineDigest
   const machines = supported.map(({ name, versions }) => ({
     name,
     versions,
-    restoration: (version: number) => {
+    restoration: (version: number, { derivesIndexes }: HandlerRules) => {
       digests.set(name, version);
-      return { chunk: (value: unknown) => add(name, value), finish: () => ({}) };
+      const chunk = (value: unknown): void => add(name, value);
+      return { chunk: derivesIndexes ? withoutIndexes(chunk) : chunk, finish: () => ({}) };
     },
     replaceState: () => {},
   }));
@@ -30,5 +34,15 @@ export function digester(supported: readonly SupportedVersions[]): MachineDigest
   return {
     chunk: (bytes) => restoration.chunk(bytes),
     finish: () => [...digests].map(([name, digest]) => ({ name, digest })),
+  };
+}
+
+/** Replicas may differ in an index, as when their runtimes know different Unicode letters. */
+function withoutIndexes(chunk: (value: unknown) => void): (value: unknown) => void {
+  let place: "start" | "noTables" | "table" | "index" = "start";
+  return (value) => {
+    if (place === "start") place = isTablesFormat(value) ? "table" : "noTables";
+    else if (place !== "noTables" && !(value instanceof Uint8Array)) place = isIndexHead(value) ? "index" : "table";
+    if (place !== "index") chunk(value);
   };
 }

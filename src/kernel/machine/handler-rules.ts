@@ -22,6 +22,8 @@ export interface HandlerRules extends Keeping {
   readonly usesSeed: boolean;
   /** A scan refuses a bound or a cursor that does not fit the keys. A query does so at any level. */
   readonly checksBounds: boolean;
+  /** No digest includes an index, a restore builds one that is missing, and no index fails an upgrade entry. */
+  readonly derivesIndexes: boolean;
 }
 
 const BY_LEVEL: HandlerRules[] = [];
@@ -39,6 +41,7 @@ export function rulesAt(level: number): HandlerRules {
     undoesPrimitives: level >= FEATURE_LEVELS.undoOfPrimitives,
     usesSeed: level >= FEATURE_LEVELS.secretSeeds,
     checksBounds: level >= FEATURE_LEVELS.checkedBounds,
+    derivesIndexes: level >= FEATURE_LEVELS.derivedIndexes,
   });
 }
 

@@ -3,8 +3,9 @@
  * replicated. They only save the switch time, so replicas may differ in them.
  * @module
  */
+import { IndexBuild } from "./index-build.ts";
 import { indexesOf } from "./table.ts";
-import { IndexBuild, type IndexDefinition } from "./table-index.ts";
+import type { IndexDefinition } from "./table-index.ts";
 import type { Rows } from "./table-rows.ts";
 import { type DeclaredIndexes, type IndexSource, indexesIn, type TableState } from "./table-state.ts";
 
@@ -20,13 +21,15 @@ interface Draft {
 export type Stepper = (build: IndexBuild) => number;
 
 export class IndexDrafts {
+  /** Set if the quota has refused the last dry run. That is tried again once the state takes less than this. */
+  retryBelowBytes: number | undefined;
   #drafts: readonly Draft[] = [];
   #building: IndexBuild | undefined;
   /** The version that has been tried, and whether all its indexes have drafts that follow the running tables. */
   #trial: { readonly version: number; readonly isCovered: boolean } | undefined;
 
   get bytes(): number {
-    return this.#drafts.reduce((sum, { build }) => sum + build.entries.bytes, this.#building?.entries.bytes ?? 0);
+    return this.#drafts.reduce((sum, { build }) => sum + build.entries.bytes, this.#building?.bytes ?? 0);
   }
 
   readonly source: IndexSource = (table, index) => this.#find(table, index)?.build;
@@ -72,7 +75,7 @@ export class IndexDrafts {
       if (old?.basis.isCopyOf(rows) || (follows === undefined && rows.size === 0)) continue;
       const build = new IndexBuild(index, rows, this.source(name, index) ?? old);
       for (const work of this.#run({ table: name, follows, build }, step)) {
-        if (old === undefined) onGrowth(bytes + build.entries.bytes);
+        if (old === undefined) onGrowth(bytes + build.bytes);
         yield work;
       }
       if (old === undefined) bytes += build.entries.bytes;

@@ -138,6 +138,10 @@ export class SnapshotRestoration implements CheckedRestoration {
     else throw badMessage(`the snapshot has a chunk of the unknown kind ${tag}`);
   }
 
+  rebuild(): boolean {
+    return this.#counts !== undefined && this.#incoming.some((incoming) => incoming.rebuild());
+  }
+
   check(): void {
     this.#states ??= this.#buildStates();
   }
@@ -208,6 +212,10 @@ class Incoming {
       if (this.#missing > 0) this.#pieces.push(piece.slice());
       else this.#value(this.#pieces.length === 0 ? piece : joined([...this.#pieces, piece]));
     }
+  }
+
+  rebuild(): boolean {
+    return this.#timed(() => this.#restoration.rebuild?.() === true);
   }
 
   finish(count: number | undefined): object {

@@ -3,12 +3,13 @@
  * but the function and the rows.
  * @module
  */
+import { copyOfRow } from "./index-rows.ts";
 import { runningHandler } from "./running-handler.ts";
 import { compareKeys, isKeyPart, type Key, type KeyPart, ownKey } from "./table-keys.ts";
-import { type Packed, Rows, unpack } from "./table-rows.ts";
+import { type Packed, Rows } from "./table-rows.ts";
 import { isThenable } from "./thenable.ts";
 
-export type IndexFunction = (row: never) => unknown;
+export type IndexFunction = (row: never, key: never) => unknown;
 
 export interface IndexDefinition {
   readonly name: string;
@@ -19,19 +20,13 @@ export interface Index extends IndexDefinition {
   readonly entries: Rows;
 }
 
-/** The entries of an index for the rows in `basis`. Neither changes, so any number of builds may start from them. */
-export interface BuiltIndex {
-  readonly basis: Rows;
-  readonly entries: Rows;
-}
+/** The entries that a write removes, and those that it adds. */
+export type Move = readonly [removed: readonly Key[], added: readonly Key[]];
 
-/** The entry that a write removes, and the one that it adds. */
-export type Move = readonly [from: Key | undefined, to: Key | undefined];
+/** The most entries of one row. The limit decides whether a command succeeds, so a change needs a new feature level. */
+const MAX_ENTRIES = 1000;
 
-/** Indexing a row costs about as much as executing this many bytes of the log, besides the row's own. */
-const ROW_WORK = 512;
-const COMPARISON_WORK = 16;
-const STEP_WORK = 32 * 1024;
+const NONE: readonly Key[] = [];
 
 export function emptyEntries(): Rows {
   // `entryOf` makes every key, from checked parts.
@@ -40,12 +35,51 @@ export function emptyEntries(): Rows {
 
 /** The parts, whether the row's key is an array, and that key. So entries are ordered by parts and then by key. */
 export function entryOf(parts: readonly KeyPart[], key: Key): Key {
-  return (typeof key === "object" ? [...parts, true, ...key] : [...parts, false, key]) as KeyPart[];
+  const isArray = typeof key === "object";
+  const entry = new Array<unknown>(parts.length + 1 + (isArray ? key.length : 1));
+  let at = 0;
+  for (; at < parts.length; at++) entry[at] = parts[at];
+  entry[at++] = isArray;
+  if (!isArray) entry[at] = key;
+  else for (const part of key) entry[at++] = part;
+  return entry as KeyPart[];
+}
+
+/** Stands in for the entries of a row for which the function fails. It sorts before every other entry. */
+function failureOf(key: Key): Key {
+  return [false, ...(entryOf([], key) as KeyPart[])] as KeyPart[];
+}
+
+function isFailure(entry: Key | undefined): boolean {
+  return typeof entry === "object" && (entry[0] as unknown) === false && typeof entry[1] === "boolean";
+}
+
+/** An index is unreadable exactly while it lists a row for which its function fails. */
+export function isReadable(entries: Rows): boolean {
+  return !isFailure(entries.firstKey);
+}
+
+/** @throws {TypeError} what the function throws for the first such row */
+export function checkReadable(index: Index, rows: Rows): void {
+  if (isReadable(index.entries)) return;
+  // A write cannot make an index unreadable, so only this outcome depends on the other entries.
+  index.entries.watcher?.readAll();
+  const key = keyIn(index.entries.firstKey!);
+  entriesFor(index, key, rows.get(key)!);
+  throw contradiction(index.name, key);
+}
+
+/** Like `ownKey`, for an entry whose key is that of a table, and so needs no copy. */
+export function ownEntry(entry: Key): Key {
+  const own = (entry as KeyPart[]).slice();
+  for (let at = 0; typeof own[at] !== "boolean"; at++) own[at] = ownKey(own[at]!) as KeyPart;
+  return own;
 }
 
 export function keyIn(entry: Key): Key {
   const items = entry as readonly unknown[];
-  return (items.at(-2) === false ? items.at(-1) : items.slice(items.lastIndexOf(true) + 1)) as Key;
+  const isArray = items.at(-2) !== false || items.at(-1) === true;
+  return (isArray ? items.slice(items.lastIndexOf(true) + 1) : items.at(-1)) as Key;
 }
 
 export function partsIn(entry: Key): readonly KeyPart[] {
@@ -57,40 +91,80 @@ export function partsIn(entry: Key): readonly KeyPart[] {
 }
 
 /**
- * What a write does to an index; `undefined` if nothing. This changes nothing yet.
- * @throws {TypeError} if the function fails, or contradicts the index
+ * What a write does to an index. This changes nothing yet.
+ * @throws {TypeError} if the function fails for the new row, or contradicts the index
  */
-export function moveOf(index: Index, key: Key, old: Packed | undefined, row: Packed | undefined): Move | undefined {
-  const from = old === undefined ? undefined : entryFor(index, key, old);
-  const to = row === undefined ? undefined : entryFor(index, key, row);
-  if (from === undefined) return to === undefined ? undefined : [from, to];
-  if (to !== undefined && compareKeys(from, to) === 0) return undefined;
-  if (index.entries.get(from) === undefined) throw contradiction(index.name, key);
-  return [from, to];
+export function moveOf(index: Index, key: Key, old: Packed | undefined, row: Packed | undefined): Move {
+  if (old === row && isReadable(index.entries)) return [NONE, NONE];
+  return moveTo(index, key, old, row === undefined ? NONE : entriesFor(index, key, row));
 }
 
-export function applyMove({ entries }: Index, [from, to]: Move): void {
-  if (from !== undefined) entries.write(from, undefined);
-  if (to !== undefined) entries.write(to, "");
+/** @throws {TypeError} if the function contradicts the index */
+export function moveTo(index: Index, key: Key, old: Packed | undefined, to: readonly Key[]): Move {
+  const move = difference(old === undefined ? NONE : listedEntries(index, key, old), to);
+  for (const entry of move[0]) if (index.entries.get(entry) === undefined) throw contradiction(index.name, key);
+  return move;
+}
+
+function listedEntries(index: Index, key: Key, row: Packed): readonly Key[] {
+  const { entries } = index;
+  if (!isReadable(entries) && entries.get(failureOf(key)) !== undefined) return [failureOf(key)];
+  const listed = entriesOrFailure(index, key, row);
+  if (!isFailure(listed[0])) return listed;
+  // The function depends on more than the row, for it accepted this one before. The row must stay deletable.
+  return Array.from(entries.scan("entries", undefined), ([entry]) => entry).filter(
+    (entry) => compareKeys(keyIn(entry), key) === 0,
+  );
+}
+
+/** Both lists are sorted. */
+function difference(from: readonly Key[], to: readonly Key[]): Move {
+  if (from.length === 0 || to.length === 0) return [from, to];
+  const [removed, added]: [Key[], Key[]] = [[], []];
+  for (let a = 0, b = 0; a < from.length || b < to.length;) {
+    const order = a === from.length ? 1 : b === to.length ? -1 : compareKeys(from[a]!, to[b]!);
+    if (order < 0) removed.push(from[a]!);
+    if (order > 0) added.push(to[b]!);
+    if (order <= 0) a++;
+    if (order >= 0) b++;
+  }
+  return [removed, added];
+}
+
+export function applyMove({ entries }: Index, [removed, added]: Move): void {
+  for (const entry of removed) entries.write(entry, undefined, "");
+  for (const entry of added) entries.write(entry, "");
 }
 
 export function contradiction(name: string, key: Key): TypeError {
   return new TypeError(
-    `the index "${name}" gave other parts for the row ${keyText(key)} before. Its function must depend on the row alone; to change it, declare a new function in a new version of the machine`,
+    `the index "${name}" gave other parts for the row ${keyText(key)} before. Its function must depend on the row and its key alone; a restart rebuilds the index`,
   );
 }
 
+/** The tag also holds for a function of another realm. */
+export function isGenerator(partsOf: IndexFunction): boolean {
+  return (partsOf as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag] === "GeneratorFunction";
+}
+
 /**
- * The function gets a copy of its own of the row as it is stored, so that a write and a build agree.
+ * A row's distinct entries, in order. The function gets a copy of its own of the row as it is stored, so that a write
+ * and a build agree.
  * @throws {TypeError} if the function fails
  */
-export function entryFor({ name, partsOf }: IndexDefinition, key: Key, row: Packed): Key | undefined {
+export function entriesFor({ name, partsOf }: IndexDefinition, key: Key, row: Packed): readonly Key[] {
   const running = runningHandler();
   const { isIndexing } = running;
   running.isIndexing = true;
   try {
-    const parts = partsOf(unpack(row) as never);
-    return parts === undefined ? undefined : entryOf(checkedParts(parts), key);
+    // A second parameter with a default value is not meant for the key.
+    const result = partsOf(copyOfRow(row) as never, (partsOf.length === 1 ? undefined : storedKey(key)) as never);
+    if (isGenerator(partsOf)) return yieldedEntries(result as Iterable<unknown>, key);
+    if (result === undefined) return NONE;
+    if (Array.isArray(result)) return [checkedEntry(result, key)];
+    throw new TypeError(
+      `it must return an array of parts, or undefined to leave the row out, not ${described(result)}`,
+    );
   } catch (cause) {
     const why = cause instanceof Error ? `: ${cause.message}` : "";
     throw new TypeError(`the index "${name}" failed for the row ${keyText(key)}${why}`, { cause });
@@ -99,23 +173,51 @@ export function entryFor({ name, partsOf }: IndexDefinition, key: Key, row: Pack
   }
 }
 
-function checkedParts(result: unknown): KeyPart[] {
-  if (!Array.isArray(result))
-    throw new TypeError(
-      `it must return an array of parts, or undefined to leave the row out, not ${described(result)}`,
-    );
-  const parts: KeyPart[] = [];
-  for (const part of result) {
+/** The entries of a row that is stored already, and so cannot be refused. */
+export function entriesOrFailure(index: IndexDefinition, key: Key, row: Packed): readonly Key[] {
+  try {
+    return entriesFor(index, key, row);
+  } catch {
+    return [failureOf(key)];
+  }
+}
+
+/** A copy in which -0 has become 0, as in the table. */
+function storedKey(key: Key): Key {
+  return typeof key === "object" ? (key.map(storedKey) as KeyPart[]) : typeof key === "number" ? key + 0 : key;
+}
+
+function yieldedEntries(results: Iterable<unknown>, key: Key): Key[] {
+  let entries: Key[] = [];
+  for (const result of results) {
+    if (!Array.isArray(result)) throw new TypeError(`it must yield arrays of parts, not ${described(result)}`);
+    // A generator that never ends must not fill the heap.
+    if (entries.push(checkedEntry(result, key)) > 2 * MAX_ENTRIES) entries = distinct(entries);
+  }
+  return distinct(entries);
+}
+
+function distinct(entries: Key[]): Key[] {
+  const kept = entries.sort(compareKeys).filter((entry, at) => at === 0 || compareKeys(entries[at - 1]!, entry) !== 0);
+  if (kept.length > MAX_ENTRIES) throw new RangeError(`a row may have at most ${MAX_ENTRIES} entries`);
+  return kept;
+}
+
+function checkedEntry(parts: readonly unknown[], key: Key): Key {
+  const entry = entryOf(parts as KeyPart[], key) as KeyPart[];
+  for (let at = 0; at < parts.length; at++) {
+    const part: unknown = entry[at];
     if (!isKeyPart(part)) throw new TypeError(`a part must be a string, a number or a bigint, not ${described(part)}`);
     // A bigint can be too large to store, and that must show before anything is written.
-    parts.push(typeof part === "bigint" ? (ownKey(part) as bigint) : part);
+    if (typeof part === "bigint") ownKey(part);
   }
-  return parts;
+  return entry;
 }
 
 function described(value: unknown): string {
   if (Object.prototype.toString.call(value) === "[object Date]") return "a Date (use its getTime())";
   if (isThenable(value)) return "a promise";
+  if (Symbol.iterator in Object(value) && "next" in Object(value)) return "an iterator (write a function*)";
   if (Object(value) === value) return Array.isArray(value) ? "an array" : "an object";
   return isKeyPart(value) ? `a ${typeof value}` : String(value);
 }
@@ -123,66 +225,4 @@ function described(value: unknown): string {
 function keyText(key: Key): string {
   if (typeof key === "object") return `[${key.slice(0, 8).map(keyText).join(", ")}]`;
   return typeof key === "string" ? JSON.stringify(key.slice(0, 80)) : String(key);
-}
-
-/**
- * Builds an index for the rows that a table has now, in steps between which the table may change. With `start`, only
- * the rows that differ from its basis are indexed. The result is the same, whatever `start` is.
- */
-export class IndexBuild implements Index, BuiltIndex {
-  readonly name: string;
-  readonly partsOf: IndexFunction;
-  readonly basis: Rows;
-  readonly entries: Rows;
-  readonly #isFromScratch: boolean;
-  /** `undefined` once the index is complete. */
-  #rest: Iterator<[Key, Packed | undefined, Packed | undefined], undefined> | undefined;
-
-  constructor({ name, partsOf }: IndexDefinition, rows: Rows, start: BuiltIndex | undefined) {
-    this.name = name;
-    this.partsOf = partsOf;
-    this.basis = rows.fork();
-    this.entries = start?.entries.fork() ?? emptyEntries();
-    this.#isFromScratch = start === undefined;
-    this.#rest = this.basis.differencesFrom(start?.basis ?? new Rows());
-  }
-
-  get isComplete(): boolean {
-    return this.#rest === undefined;
-  }
-
-  /** Returns the work that it has done, in bytes. @throws like `moveOf`, and the build is then useless */
-  step(): number {
-    let work = 0;
-    while (this.#rest !== undefined && work < STEP_WORK) {
-      const difference = this.#rest.next().value;
-      if (difference === undefined) this.#rest = undefined;
-      else work += this.#index(...difference);
-    }
-    return work;
-  }
-
-  /** @throws like `step` */
-  complete(): this {
-    while (!this.isComplete) this.step();
-    return this;
-  }
-
-  #index(key: Key, old: Packed | undefined, row: Packed | undefined): number {
-    if (old === row) return COMPARISON_WORK;
-    const bytes = (old?.length ?? 0) + (row?.length ?? 0);
-    if (areSameBytes(old, row)) return COMPARISON_WORK + bytes;
-    const move = moveOf(this, key, old, row);
-    if (move === undefined) return ROW_WORK + bytes;
-    // Searching the tree takes most of the time, and `load` does that once instead of twice.
-    if (this.#isFromScratch) this.entries.load(ownKey(move[1]!), "");
-    else applyMove(this, move);
-    return ROW_WORK + bytes;
-  }
-}
-
-function areSameBytes(a: Packed | undefined, b: Packed | undefined): boolean {
-  if (typeof a !== "object" || typeof b !== "object" || a.length !== b.length) return false;
-  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
-  return true;
 }

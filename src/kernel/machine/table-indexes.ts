@@ -2,14 +2,15 @@
  * The indexes of one table (docs/internals/machines.md). Every write of a `Table` passes through here.
  * @module
  */
+import { type BuiltIndex, IndexBuild } from "./index-build.ts";
 import {
   applyMove,
-  type BuiltIndex,
+  checkReadable,
   contradiction,
-  entryFor,
+  entriesFor,
   type Index,
-  IndexBuild,
   type IndexFunction,
+  isGenerator,
   keyIn,
   moveOf,
 } from "./table-index.ts";
@@ -82,10 +83,10 @@ export class TableIndexes {
       return this.#rows.write(key, row);
     }
     const old = this.#rows.get(key);
-    const moves = old === row ? [] : indexes.map((index) => moveOf(index, key, old, row));
-    const wasPresent = this.#rows.write(key, row);
+    const moves = indexes.map((index) => moveOf(index, key, old, row));
+    const wasPresent = this.#rows.write(key, row, old);
     for (let at = 0; at < moves.length; at++) {
-      if (moves[at] === undefined) continue;
+      if (moves[at]![0].length + moves[at]![1].length === 0) continue;
       this.#detachScans();
       applyMove(indexes[at]!, moves[at]!);
     }
@@ -110,7 +111,7 @@ export class TableIndexes {
    * The rows of a range. The first step fixes the candidates and their order. Each is yielded as it is at its turn, if it
    * still matches then.
    */
-  *scan(partsOf: IndexFunction, range: IndexRange): Generator<[Key, Packed], undefined> {
+  *scan(partsOf: IndexFunction, range: IndexRange): Generator<[key: Key, row: Packed, entry: Key], undefined> {
     const { direction, parts, after, through } = range;
     const entries = this.entriesOf(partsOf);
     const scans = (this.#scans ??= { count: 0, before: undefined });
@@ -122,7 +123,7 @@ export class TableIndexes {
         const key = keyIn(entry);
         const row = this.#rows.get(key);
         if (row === undefined) throw contradiction(partsOf.name, key);
-        yield [key, row];
+        yield [key, row, entry];
         if (scans.before !== undefined) break;
       }
       if (scans.before === undefined) return;
@@ -130,32 +131,43 @@ export class TableIndexes {
       for (const [entry] of (scans.before.get(partsOf) ?? entries).scan(direction, parts, true, parts, last, through)) {
         const key = keyIn(entry);
         const row = this.#rows.get(key);
-        if (row !== undefined && matches(entryFor(index, key, row), range)) yield [key, row];
+        if (row === undefined) continue;
+        // Of a row with several entries, each is a candidate of its own.
+        const stillMatches = (now: Key): boolean =>
+          isGenerator(partsOf) ? compareKeys(now, entry) === 0 : matches(now, range);
+        if (entriesFor(index, key, row).some(stillMatches)) yield [key, row, entry];
       }
     } finally {
       scans.count--;
     }
   }
 
-  /** @throws {TypeError} if the table has no such index */
+  /** @throws {TypeError} if the table has no such index, or if a row makes it unreadable */
   entriesOf(partsOf: IndexFunction): Rows {
+    const index = this.#indexOf(partsOf);
+    checkReadable(index, this.#rows);
+    return index.entries;
+  }
+
+  #indexOf(partsOf: IndexFunction): Index {
     const mode = this.#mode;
     if (mode.kind === "declared") {
-      for (const index of mode.indexes) if (index.partsOf === partsOf) return index.entries;
+      for (const index of mode.indexes) if (index.partsOf === partsOf) return index;
       throw new TypeError(
-        `this table has no index with the function "${partsOf.name}": pass the very function that is in the machine's indexes, and add an index only in a new version`,
+        `this table has no index with the function "${partsOf.name}": pass the very function that is in the machine's indexes`,
       );
     }
+    const { name } = partsOf;
     const built = mode.built.get(partsOf);
-    if (built?.basis.isCopyOf(this.#rows)) return built.entries;
-    const build = new IndexBuild({ name: partsOf.name, partsOf }, this.#rows, built).complete();
+    if (built?.basis.isCopyOf(this.#rows)) return { name, partsOf, entries: built.entries };
+    const build = new IndexBuild({ name, partsOf }, this.#rows, built).complete();
     mode.built.set(partsOf, build);
-    return build.entries;
+    return build;
   }
 }
 
-function matches(entry: Key | undefined, { direction, parts, after, through }: IndexRange): boolean {
-  if (entry === undefined || compareKeys(entry, parts) < 0 || compareKeys(entry, endOfPrefix(parts)) > 0) return false;
+function matches(entry: Key, { direction, parts, after, through }: IndexRange): boolean {
+  if (compareKeys(entry, parts) < 0 || compareKeys(entry, endOfPrefix(parts)) > 0) return false;
   const follows = (place: Key): boolean => (direction === "entries" ? 1 : -1) * compareKeys(entry, place) > 0;
   return (after === undefined || follows(after)) && (through === undefined || !follows(through));
 }

@@ -73,6 +73,8 @@ export function ownKey(key: Key): Key {
 }
 
 export function keyBytes(key: Key): number {
-  if (typeof key === "object") return key.reduce<number>((sum, part) => sum + keyBytes(part), ARRAY_BYTES);
-  return measureLeaf(key);
+  if (typeof key !== "object") return measureLeaf(key);
+  let bytes = ARRAY_BYTES;
+  for (let at = 0; at < key.length; at++) bytes += measureLeaf(key[at]);
+  return bytes;
 }

@@ -9,7 +9,7 @@ import { STATE_DEPTH } from "../protocol/codec/values.ts";
 import { assert } from "../protocol/errors.ts";
 import { keyDigest, rowDigest } from "../util/digests.ts";
 import { differences } from "../util/tree-differences.ts";
-import { firstEntry, forkOf, lastKey, type Tree, treeOf, VersionedMap } from "../util/versioned-map.ts";
+import { append, firstEntry, forkOf, lastKey, type Tree, treeOf, VersionedMap } from "../util/versioned-map.ts";
 import type { KeyRange } from "./key-ranges.ts";
 import {
   checkKey,
@@ -36,8 +36,24 @@ export function pack(bytes: Uint8Array): Packed {
   return packBytes(bytes, MAX_PACKED_STRING);
 }
 
+/** Longer strings in a table are mostly ids and texts, which would only pass through the cache of names. */
+const MAX_NAME_BYTES = 12;
+
+/** Reads a row, or a slice of a snapshot. */
+export class RowReader extends StoredReader {
+  override shortValue(byteLength: number): string {
+    return byteLength > MAX_NAME_BYTES ? this.utf8(byteLength) : this.name(byteLength);
+  }
+
+  /** Like `pack`, for a row that follows its length. */
+  row(): Packed {
+    const length = this.varuint();
+    return length > MAX_PACKED_STRING ? pack(this.bytes(length)) : length === 0 ? "" : this.latin1(length);
+  }
+}
+
 export function unpack(row: Packed): unknown {
-  return unpackValue(row, STATE_DEPTH, StoredReader);
+  return unpackValue(row, STATE_DEPTH, RowReader);
 }
 
 /** `clear` replaces the contents as a whole, which takes constant time to undo. */
@@ -101,11 +117,16 @@ export class Rows {
     return this.#digest >>> 0;
   }
 
+  /** No live query's read set records this. */
+  get firstKey(): Key | undefined {
+    return firstEntry(this.#contents.map)?.[0];
+  }
+
   /** The shape of the first and the last key, if both are arrays and have the same. */
   get shape(): string | undefined {
     const { map, keyType } = this.#contents;
     if (keyType !== "array" || map.size === 0) return undefined;
-    const shape = shapeOf(firstEntry(map)![0]);
+    const shape = shapeOf(this.firstKey!);
     return shape === shapeOf(lastKey(map)) ? shape : undefined;
   }
 
@@ -115,10 +136,10 @@ export class Rows {
     return this.#contents.map.get(key);
   }
 
-  /** Stores a row, or deletes it. Returns whether the key had one. */
-  write(key: Key, row: Packed | undefined): boolean {
+  /** Stores a row, or deletes it. Returns whether the key had one. `known` is that row, if the caller has just read it. */
+  write(key: Key, row: Packed | undefined, known?: Packed): boolean {
     const transaction = this.#beginWrite();
-    const old = this.get(key);
+    const old = known ?? this.get(key);
     if (old === undefined && row === undefined) return false;
     if (this.size === 0) this.#contents = emptyContents(kindOfKey(key));
     const isUpdate = old !== undefined && row !== undefined;
@@ -133,11 +154,11 @@ export class Rows {
     return old !== undefined;
   }
 
-  /** Adds a row to `free` rows. The key must be new, and its parts need no copy, like those of a snapshot. */
+  /** Adds a row to `free` rows. The key must be new, and is kept without a copy. This is fastest in ascending order. */
   load(key: Key, row: Packed): void {
     if (this.size === 0) this.#contents = emptyContents(kindOfKey(key));
-    this.#store(typeof key === "object" ? key.slice() : key, row);
-    this.#bytes += keyBytes(key) + rowBytes(row);
+    append(this.#contents.map, key, row);
+    this.#bytes += entryBytes(key, row);
     this.#digest = (this.#digest + rowDigest(keyDigest(key), row)) | 0;
   }
 
@@ -266,6 +287,10 @@ export class Rows {
 
 function emptyContents(keyType: string): Contents {
   return { map: new VersionedMap(keyType === "array" ? compareKeys : undefined), keyType };
+}
+
+export function entryBytes(key: Key, row: Packed): number {
+  return keyBytes(key) + rowBytes(row);
 }
 
 function rowBytes(row: Packed | undefined): number {

@@ -5,7 +5,7 @@
 import { encodeStored } from "../protocol/codec/stored.ts";
 import { runningHandler } from "./running-handler.ts";
 import { type BoundKind, checkBound, checkUpperEnd } from "./table-bounds.ts";
-import { entryOf } from "./table-index.ts";
+import { entryOf, type IndexFunction, isGenerator, partsIn } from "./table-index.ts";
 import { TableIndexes } from "./table-indexes.ts";
 import { type Key as AnyKey, checkKey, endOfPrefix, isKeyPart, type KeyPart } from "./table-keys.ts";
 import { type Direction, type Packed, pack, Rows, unpack } from "./table-rows.ts";
@@ -44,15 +44,25 @@ export type KeyPrefix<Parts> = Parts extends readonly unknown[]
   : never;
 
 /**
- * Gives the parts under which an index lists a row, or `undefined` to leave the row out. It must depend on the row
- * alone.
+ * Gives the parts under which an index lists a row, or `undefined` to leave the row out. It must depend on the row and
+ * its key alone.
  *
  * Inside the function, reading the clock or calling `Math.random()` throws. For a `Date` in a row, return its
  * `getTime()`. If the function throws or returns anything else, `set` throws a `TypeError` and stores nothing. Write
  * the result `as const`, and the compiler checks the parts that you pass to `by`.
+ *
+ * A generator function lists the row under all the parts that it yields. Equal parts count once, and `set` throws a
+ * `TypeError` for a row with more than 1,000 entries.
+ *
+ * @example
+ * ```ts
+ * function* byLabel(issue: { labels: readonly string[] }) {
+ *   for (const label of issue.labels) yield [label] as const;
+ * }
+ * ```
  */
-export type IndexOf<Row, Parts = readonly (string | number | bigint)[]> =
-  ((row: Row) => Parts | undefined) | ((row: ReadonlyRow<Row>) => Parts | undefined);
+export type IndexOf<Row, Parts = readonly (string | number | bigint)[], Key = never> =
+  ((row: Row, key: Key) => Parts | undefined) | ((row: ReadonlyRow<Row>, key: Key) => Parts | undefined);
 
 /**
  * The options of `prefix`, `between` and `by`. A page that is read with `after` and `through` keeps its ends while rows
@@ -242,19 +252,32 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    *
    * `index` must be one of the table's functions in the machine's `indexes`. A table that is not in a running machine's
    * state, as in `migrate` or a unit test, accepts any function, and indexes its rows on first use.
+   * @throws {TypeError} while the function fails for a stored row, as it can after an edit; delete or replace that row
    */
   by<Parts extends readonly (string | number | bigint)[]>(
-    index: IndexOf<Row, Parts>,
+    index: IndexOf<Row, Parts, Key>,
     parts?: NoInfer<KeyPrefix<Parts>>,
     options?: NoInfer<IndexScanOptions<Parts, Key>>,
-  ): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
+  ): IteratorObject<[Key, ReadonlyRow<Row>], undefined>;
+  /**
+   * For a generator function, gives `[key, row, parts]` once for each matching entry, so a row can come several times.
+   * A loop that changes the table skips an entry that its row no longer has. An entry's cursor is `[...parts, key]`.
+   */
+  by<Parts extends readonly (string | number | bigint)[]>(
+    index: IndexOf<Row, Generator<Parts, void>, Key>,
+    parts?: NoInfer<KeyPrefix<Parts>>,
+    options?: NoInfer<IndexScanOptions<Parts, Key>>,
+  ): IteratorObject<[Key, ReadonlyRow<Row>, Parts], undefined>;
+  by(index: IndexFunction, parts?: unknown, options?: ScanOptions<unknown>): IteratorObject<unknown, undefined> {
     if (typeof index !== "function") throw new TypeError("by takes a function of the machine's indexes, not its name");
     const direction = directionOf("by", options);
     const entries = this.#indexes.entriesOf(index);
     const own = parts === undefined ? [] : partsArgument(entries, parts, "parts", "the parts of by");
     const after = positionOf(entries, direction, options);
     const through = entryArgument(entries, options?.through, "the option through of by");
-    return copies(this, this.#indexes.scan(index, { direction, parts: own, after, through }));
+    const found = this.#indexes.scan(index, { direction, parts: own, after, through });
+    if (!isGenerator(index)) return copies(this, found);
+    return found.map(([key, row, entry]) => [copyOf(key), watched(this, key, row), partsIn(entry)]);
   }
 
   /** The keys of `entries(from)`. */
@@ -348,7 +371,10 @@ function entryArgument(entries: Rows, cursor: unknown, what: string): AnyKey | u
   return fitting(entries, entry, "cursor", what);
 }
 
-function* copies<Key, Row>(table: object, entries: Iterable<[AnyKey, Packed]>): Generator<[Key, Row], undefined> {
+function* copies<Key, Row>(
+  table: object,
+  entries: Iterable<[AnyKey, Packed, ...unknown[]]>,
+): Generator<[Key, Row], undefined> {
   for (const [key, row] of entries) yield [copyOf(key as Key), watched(table, key, row) as Row];
 }
 

@@ -90,7 +90,7 @@ function* restore({ setup, machine, coreFactory }: Booting, { at, chunks }: Snap
   const { storage, environment, limits } = setup;
   const restoration = coreFactory.restore(at);
   let longestMs = 0;
-  const timed = (work: () => void): void => {
+  const timed = (work: () => unknown): void => {
     const began = environment.now();
     try {
       work();
@@ -102,13 +102,16 @@ function* restore({ setup, machine, coreFactory }: Booting, { at, chunks }: Snap
   const readAhead = (index: number) => (index < chunks ? beginRead(storage, at, index) : undefined);
   let sliceBegan = environment.now();
   let reading = readAhead(0);
-  for (let next = 1; ; next++) {
+  for (let next = 1, hasMore = true; hasMore; next++) {
     // In-memory storage returns each chunk synchronously, so yield to the event loop.
     if (environment.now() - sliceBegan >= limits.sliceMs) {
       yield nextIteration(environment);
       sliceBegan = environment.now();
     }
-    if (reading === undefined) break;
+    if (reading === undefined) {
+      timed(() => (hasMore = restoration.rebuild?.() === true));
+      continue;
+    }
     const [error, chunk]: ChunkRead = yield* call(reading);
     reading = readAhead(next);
     if (chunk === undefined) throw storageFailure(error);

@@ -131,6 +131,9 @@ function lastKeyIn<Key, Value>(node: Node<Key, Value>): Key | undefined {
 /** A copy in constant time. The two maps share their nodes, and each copies a node before changing it. */
 export let forkOf: <Key, Value>(map: VersionedMap<Key, Value>) => VersionedMap<Key, Value>;
 
+/** Like `set`, but far faster for a key that follows all others. The map must not be recording. */
+export let append: <Key, Value>(map: VersionedMap<Key, Value>, key: Key, value: Value) => void;
+
 export let treeOf: <Key, Value>(map: VersionedMap<Key, Value>) => Tree<Key, Value>;
 
 /** Not a private member, because a machine and its node may have loaded different copies of this package. */
@@ -191,6 +194,7 @@ export class VersionedMap<Key, Value> {
       },
     });
     firstEntry = (map, from) => map.#first(map.#root, from);
+    append = (map, key, value) => map.#append(key, value);
     treeOf = (map) => map.#root;
     forkOf = <Key, Value>(map: VersionedMap<Key, Value>) => {
       const fork = new VersionedMap<Key, Value>(map.#compare);
@@ -243,6 +247,18 @@ export class VersionedMap<Key, Value> {
     const right = this.#insert(root, key, value, true);
     this.#root = right === undefined ? root : this.#branch([right.bound], [root, right.node]);
     return this;
+  }
+
+  #append(key: Key, value: Value): void {
+    let node = this.#root;
+    while (node.kind === "branch") node = node.children[node.children.length - 1]!;
+    const { length } = node.keys;
+    const hasPlace = length > 0 && length < FULL && node.epoch === this.#epoch;
+    if (!hasPlace || this.#compare(node.keys[length - 1]!, key) >= 0) return void this.set(key, value);
+    node.keys.push(key);
+    node.values.push(value);
+    this.#size++;
+    this.#changes++;
   }
 
   /** Deletes a key, and returns whether the map had it. */

@@ -48,15 +48,28 @@ const sellsOne = (calls) => Promise.all([calls.add([1, 2, 3]), calls.sellFirst()
 test.after.each(closeAll);
 test.after(cleanUp);
 
-for (const [what, use, left] of [
-  ["only fill the index", (calls) => calls.add([1, 2, 3]), [1, 2, 3]],
-  ["choose a row by the index", sellsOne, [2, 3]],
-])
-  test(`the start is refused if the last commands ${what}, and the old code finds its data`, async () => {
-    const data = await killedAfter(use);
-    await rejection(shop(data, dearest), "Diverged");
-    assert.equal(await (await shop(data, cheapest)).machines.shop.left(), left);
-  });
+test("the start is refused if the last commands choose a row by the index, and the old code finds its data", async () => {
+  const data = await killedAfter(sellsOne);
+  await rejection(shop(data, dearest), "Diverged");
+  assert.equal(await (await shop(data, cheapest)).machines.shop.left(), [2, 3]);
+});
+
+test("the edit is accepted if the last commands only fill the index", async () => {
+  const { machines } = await shop(await killedAfter((calls) => calls.add([1, 2, 3])), dearest);
+  await machines.shop.sellFirst();
+  assert.equal(await machines.shop.left(), [1, 2]);
+});
+
+test("after a clean stop, the index is rebuilt, and the log says so", async () => {
+  const data = newDirectory();
+  const first = await shop(data, cheapest);
+  await first.machines.shop.add(Array.from({ length: 20_000 }, (_, cents) => cents));
+  await first.close();
+  const { machines, events } = await shop(data, dearest);
+  assert.ok(events.some(({ text }) => /^machine "shop": the index "lots.byCents" differs.* 20000 rows$/.test(text)));
+  await machines.shop.sellFirst();
+  assert.is((await machines.shop.left()).at(-1), 19_998);
+});
 
 test("a function with another text and the same parts is accepted", async () => {
   const app = await shop(await killedAfter(sellsOne), ({ cents }) => [cents]);

@@ -10,6 +10,7 @@ import { command, defineMachine, MachineError, query, Table } from "../../../mod
 import { runningHandler } from "../../../src/kernel/machine/running-handler.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 import { sample } from "../../harness/seeds.ts";
+import { tableDigests } from "../../harness/table-digests.ts";
 import { drain, type Host, hostAt, sameBytes } from "./support.ts";
 
 const SEEDS = Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(1, 12));
@@ -22,6 +23,19 @@ function order(a, b): number {
 }
 
 const begins = (whole, parts) => order(whole.slice(0, parts.length), parts) === 0;
+
+function* several(row, key) {
+  for (const part of row.parts) yield [part];
+  if (row.n % 2 === 0) yield row.parts;
+  if (row.n % 7 === 0) yield [key].flat();
+}
+
+/** The distinct parts under which an index lists a row. */
+function partsOf(index, key, row) {
+  const result = index(structuredClone(row), structuredClone(key));
+  const all = index === several ? [...result] : result === undefined ? [] : [result];
+  return all.filter((parts, at) => all.findIndex((other) => order(other, parts) === 0) === at);
+}
 
 /** Looks at its rows again for each entry that it yields, so it sees what the loop has changed. */
 class Reference {
@@ -44,21 +58,23 @@ class Reference {
   between = (from, to, options) =>
     this.#walk((key) => (order(from, key) <= 0 && order(key, to) <= 0 ? key : undefined), options);
   *by(index, parts = [], { reverse = false, after = undefined, through = undefined, from = undefined } = {}) {
-    const placeOf = (key, row) => {
-      const own = index(structuredClone(row));
-      if (own === undefined || !begins(own, parts)) return undefined;
+    const placeOf = (own, key) => {
+      if (!begins(own, parts)) return undefined;
       const isSkipped = from !== undefined && !begins(own, from) && order(own, from) < 0 !== reverse;
       return isSkipped ? undefined : [own, key];
     };
+    const placesOf = ([key, row]) => partsOf(index, key, row).map((own) => placeOf(own, key));
     const start = after && [after.slice(0, -1), after.at(-1)];
     const end = through && [through.slice(0, -1), through.at(-1)];
     const follows = (place, other) => (reverse ? -1 : 1) * order(place, other) > 0;
     const matches = (place) =>
       place !== undefined && (!start || follows(place, start)) && !(end && follows(place, end));
-    const places = this.rows.map((entry) => placeOf(...entry)).filter(matches);
-    for (const [, key] of places.sort((a, b) => (reverse ? order(b, a) : order(a, b)))) {
+    const places = this.rows.flatMap(placesOf).filter(matches);
+    for (const [own, key] of places.sort((a, b) => (reverse ? order(b, a) : order(a, b)))) {
       const entry = this.rows.find(([other]) => order(other, key) === 0);
-      if (entry !== undefined && matches(placeOf(...entry))) yield entry;
+      const now = entry === undefined ? [] : placesOf(entry).filter(matches);
+      if (index !== several && now.length > 0) yield entry;
+      if (index === several && now.some(([other]) => order(other, own) === 0)) yield [...entry, own];
     }
   }
   *#walk(placeOf, { reverse = false, after = undefined, through = undefined } = {}) {
@@ -83,6 +99,8 @@ const FUNCTIONS = [
   (row) => row.parts.reverse(),
   (row) => (row.n % 3 === 0 ? undefined : [row.n % 5, `${row.n % 2}`]),
   () => [],
+  (row, key) => [row.n % 2, ...[key].flat().reverse()],
+  several,
 ];
 const NAMES = ["numbers", "arrays"];
 
@@ -215,10 +233,9 @@ const sortedByEveryIndex = (state, indexes) =>
   NAMES.flatMap((name) =>
     Object.values(indexes[name]).map((index) =>
       state[name].rows
-        .map((entry) => ({ entry, parts: index(structuredClone(entry[1])) }))
-        .filter(({ parts }) => parts !== undefined)
+        .flatMap((entry) => partsOf(index, ...entry).map((parts) => ({ entry, parts })))
         .sort((a, b) => order([a.parts, a.entry[0]], [b.parts, b.entry[0]]))
-        .map(({ entry }) => entry),
+        .map(({ entry, parts }) => (index === several ? [...entry, parts] : entry)),
     ),
   );
 
@@ -276,7 +293,7 @@ for (let seed = 1; seed <= SEEDS; seed++)
     assert.equal([...plain.faults, ...busy.faults], []);
     const chunks = drain(plain.machine.snapshot());
     for (const [at, chunk] of drain(busy.machine.snapshot()).entries()) sameBytes(chunk, chunks[at]!);
-    const figures = ({ machine }: Host) => [machine.memory.counted().bytes, machine.tableDigests()];
+    const figures = ({ machine }: Host) => [machine.memory.counted().bytes, tableDigests(machine)];
     assert.equal(figures(newHost().restore(chunks)), figures(plain), "running counts equal fresh ones");
   });
 

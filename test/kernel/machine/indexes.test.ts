@@ -6,6 +6,7 @@ import { command, defineMachine, query, Table } from "../../../mod.ts";
 import { openTest } from "../../../src/entry/testing.ts";
 import { listTables, readRows } from "../../../src/kernel/client/admin/tables.ts";
 import { simulate } from "../../../src/testing/simulator/simulate.ts";
+import { tableDigests } from "../../harness/table-digests.ts";
 import { drain, type Host, hostAt, throwsCode } from "./support.ts";
 
 const bySeller = (lot) => [lot.seller];
@@ -38,8 +39,8 @@ const keysBy = (host: Host, index, parts?) =>
 const lastFault = (host: Host) => host.faults.at(-1).error.message;
 
 /** A host that runs version 1, and the versions to which it can switch. */
-function before(machine, hooks?) {
-  const host = hostAt(machine, undefined, hooks);
+function before(machine, hooks?, level?: number) {
+  const host = hostAt(machine, level, hooks);
   const to = host.machine.versions;
   host.machine.begin(to.map((one) => (one.name === "shop" ? { ...one, version: 1 } : one)));
   return { host, to };
@@ -56,6 +57,7 @@ const MISTAKES: [(lot) => unknown, RegExp][] = [
   [(lot) => lot.missing.field, /./],
   [(lot) => lot.seller, /must return an array of parts.* not a string/],
   [() => null, /not null/],
+  [() => [["a"]].values(), /not an iterator \(write a function\*\)/],
   [() => Promise.reject(new Error("late")), /not a promise/],
   [(lot) => [lot.missing], /a part must be a string, a number or a bigint, not undefined/],
   [() => new Array(1), /not undefined/],
@@ -68,7 +70,7 @@ const MISTAKES: [(lot) => unknown, RegExp][] = [
   [() => [Math.random()], /reads a random number/],
 ];
 
-test("a failing function fails the write, the dry run and the switch, and names the index and the row", () => {
+test("a failing function fails the write, the dry run and a switch below level 9, and names the index and the row", () => {
   for (const [mistake, text] of MISTAKES) {
     const risky = (lot) => (lot.seller === "eve" ? mistake(lot) : []);
     const indexes = { lots: { bySeller, risky } };
@@ -79,16 +81,16 @@ test("a failing function fails the write, the dry run and the switch, and names 
     const write = ({ lots }) => void lots.set(1, { seller: "eve" });
 
     const host = hostAt(shop(indexes));
-    const digests = host.machine.tableDigests();
+    const digests = tableDigests(host.machine);
     assert.is(run(host, write).code, "MachineFailed");
     isReported(host);
     assert.is(run(host, (state) => assert.throws(() => write(state), /risky/)).type, "ok");
     const replace = (state) => write({ lots: (state.lots = new Table(state.lots)) });
     assert.is(run(host, replace).code, "MachineFailed");
     isReported(host);
-    assert.equal(host.machine.tableDigests(), digests);
+    assert.equal(tableDigests(host.machine), digests);
 
-    const { host: old, to } = before(next(shop(undefined), indexes));
+    const { host: old, to } = before(next(shop(undefined), indexes), undefined, 8);
     run(old, write);
     const bytes = old.machine.memory.counted().bytes;
     assert.is(outcomeOf(old.machine.dryRunMigration()), false);
@@ -100,6 +102,44 @@ test("a failing function fails the write, the dry run and the switch, and names 
     assert.is(old.machine.upgrade(to, old.context()), true);
     assert.equal(keysBy(old, bySeller), [0, 2]);
   }
+});
+
+test("from level 9, a failing row stops the dry run, but only makes the index unreadable at a switch", () => {
+  const byLength = (lot) => [lot.seller.length];
+  for (const isPrepared of [false, true]) {
+    const { host, to } = before(next(shop(undefined), { lots: { byLength } }));
+    run(host, ({ lots }) => void lots.set(9, {}));
+    assert.is(outcomeOf(host.machine.dryRunMigration()), false);
+    if (isPrepared) assert.ok(outcomeOf(host.machine.draftIndexes(to)));
+    assert.ok(host.machine.upgrade(to, host.context()));
+    assert.match(host.machine.problem(), /"lots.byLength" .* fails for a stored row/);
+    run(host, ({ lots }) => lots.delete(9));
+    assert.equal(keysBy(host, byLength), [0, 1, 2]);
+  }
+});
+
+test("a generator may give 1,000 distinct entries for a row, each an array of parts", () => {
+  function* byNumber({ count, repeats = 1, stray }) {
+    for (let at = 0; at < count * repeats; at++) yield [at % count];
+    if (stray !== undefined) yield stray;
+  }
+  const host = hostAt(shop({ old: { byNumber } }));
+  const entriesAfter = (row) =>
+    run(host, ({ old }) => [...old.set(1, row).by(byNumber)].length).value ?? lastFault(host);
+  assert.is(entriesAfter({ count: 1000, repeats: 5 }), 1000);
+  for (const count of [1001, Infinity]) assert.match(entriesAfter({ count }), /at most 1000 entries/);
+  assert.match(entriesAfter({ count: 1, stray: "red" }), /must yield arrays of parts, not a string/);
+  assert.is(entriesAfter({ count: 0 }), 0);
+});
+
+test("each function gets its own copy of a row, and a second parameter keeps its default", () => {
+  const [first, second] = [0, 1].map(() => (row, step = 1) => [(row.n += step)]);
+  const host = hostAt(shop({ old: { first, second } }));
+  const action = ({ old }) => {
+    for (const key of [10, 20, 10]) old.set(key, { n: old.size });
+    return [first, second].map((index) => [1, 2, 3].map((n) => [...old.by(index, [n])].length).join());
+  };
+  assert.equal(run(host, action).value, ["0,1,1", "0,1,1"]);
 });
 
 test("a row that fails after the dry run withdraws the node's support, unless migrate removes it", () => {
@@ -174,20 +214,23 @@ test("a table that moves to another field gets that field's indexes", () => {
   assert.match(lastFault(host), /no index with the function "bySeller"/);
 });
 
-test("an index that was added without a new version is reported, and a new version mends it", () => {
-  const edited = (lot) => [lot.seller.toUpperCase()];
+test("below level 9, an index that was added without a new version is reported, and the switch builds it", () => {
+  let calls = 0;
+  const edited = (lot) => [++calls && lot.seller.toUpperCase()];
   for (const first of [undefined, { lots: {} }]) {
-    const snapshot = drain(hostAt(shop(first)).machine.snapshot());
-    const mended = (lot) => edited(lot);
-    const machine = next(shop({ lots: { bySeller: edited } }), { lots: { bySeller: mended } });
-    const { host, to } = before(machine);
-    host.restore(snapshot);
-    assert.match(host.machine.problem(), /declares the index "lots.bySeller".* new version/);
-    const reply = run(host, ({ lots }) => void lots.by(edited));
-    assert.is(reply.code, "MachineFailed");
-    assert.match(lastFault(host), /in a new version/);
-    assert.ok(host.machine.upgrade(to, host.context()));
-    assert.equal([keysBy(host, mended, ["S1"]), host.machine.problem()], [[1], undefined]);
+    const snapshot = drain(hostAt(shop(first), 8).machine.snapshot());
+    const added = shop({ lots: { bySeller: edited } });
+    for (const host of [hostAt(added), hostAt(next(added, added.indexes), 8)]) {
+      const to = host.machine.versions;
+      host.restore(snapshot);
+      assert.match(host.machine.problem(), /declares the index "lots.bySeller".* level 9, or a new version/);
+      assert.is(run(host, ({ lots }) => void lots.by(edited)).code, "MachineFailed");
+      if (first !== undefined) drain(host.machine.draftIndexes(to));
+      calls = 0;
+      assert.ok(host.machine.upgrade(to, host.context()));
+      assert.is(calls, first === undefined ? 3 : 0);
+      assert.equal([keysBy(host, edited, ["S1"]), host.machine.problem()], [[1], undefined]);
+    }
   }
 });
 

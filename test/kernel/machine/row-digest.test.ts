@@ -31,7 +31,7 @@ test("a digest follows the rows through writes, rollbacks, copies and restores",
       if (random.next() < 0.3) state.rollBack();
       else state.commit(view, KEEPS_ALL);
       if (random.next() < 0.1) {
-        const restoration = new TableRestoration({});
+        const restoration = new TableRestoration({}, { buildsMissing: true, log: assert.unreachable });
         for (const value of [...state.snapshot(KEEPS_ALL)].slice(1)) restoration.chunk(value);
         state = restoration.finish();
       }

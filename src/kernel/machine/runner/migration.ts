@@ -21,9 +21,12 @@ import {
   underRules,
   watchSnapshot,
 } from "../state.ts";
-import { TableState } from "../table-state.ts";
+import { type OnFailure, TableState } from "../table-state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
+
+/** A build that the quota refuses fills the quota for a moment, so it is not repeated for each deleted row. */
+const RETRY_BELOW = 0.99;
 
 /** The state with which the machine is added to a running cluster; `undefined` if `init` fails. */
 export function initialState(
@@ -46,9 +49,12 @@ export function upgradedState(
   const { parts, state } = machine;
   const how = machine.building(rules, context ? occasionOf(machine, context) : machine.atOrigin);
   const migrated = migrate(machine, version, how, () => (machine.isUsers ? underRules(parts, state, rules) : state));
-  if (migrated === undefined || version === parts.version) return migrated;
-  const { faults, drafts } = machine;
-  return faults.guard("indexes", undefined, () => indexed(machine.partsOf(version), how, migrated, drafts.source));
+  const isKept = version === parts.version;
+  if (migrated === undefined || (isKept && !(rules.derivesIndexes && machine.missingIndex))) return migrated;
+  const { faults, drafts, tables } = machine;
+  // The running state must stay as it is, because another machine may fail the upgrade.
+  const own = isKept ? new TableState(tables!.view(), rules) : migrated;
+  return faults.guard("indexes", undefined, () => indexed(machine.partsOf(version), how, own, drafts.source));
 }
 
 /** The dry run for a machine that is not added yet: whether its first state can be created, saved and restored. */
@@ -79,32 +85,41 @@ export function draftingAhead(machine: MachineInstance): Generator<number, boole
   const newest = machine.chain.at(-1) as Parts;
   if (newest === machine.parts || !hasIndexes(newest)) return undefined;
   if (!machine.drafts.hasTried(newest.version)) return tryAhead(machine, newest);
-  return machine.drafts.isBehind(machine.tables) ? followTables(machine, newest) : undefined;
+  return machine.drafts.isBehind(machine.tables) ? followTables(machine, stepperOf(newest, "throws")) : undefined;
 }
 
 /** The work after which `upgradedState` finds the indexes of a version built; `undefined` if there is none. */
 export function draftingForSwitch(machine: MachineInstance, version: number): Generator<number, boolean> | undefined {
   const next = machine.chain.find((one) => one.version === version);
-  if (next === undefined || version <= machine.version || !hasIndexes(next)) return undefined;
-  if (!machine.drafts.covers(version)) return trial(machine, next, () => {});
-  return machine.drafts.isBehind(machine.tables) ? followTables(machine, next) : undefined;
+  if (next === undefined || (version <= machine.version && !machine.missingIndex) || !hasIndexes(next))
+    return undefined;
+  const step = stepperOf(next, "unreadable");
+  if (!machine.drafts.covers(version)) return trial(machine, next, step, () => {});
+  return machine.drafts.isBehind(machine.tables) ? followTables(machine, step) : undefined;
 }
 
 /** Only a trial before the promise may refuse for lack of memory, because the nodes' quotas may differ. */
 function* tryAhead(machine: MachineInstance, next: Parts): Generator<number, boolean> {
-  const limit = Math.max(machine.maxStateBytes, machine.tables?.bytes ?? 0);
+  const before = machine.tables?.bytes ?? 0;
+  const limit = Math.max(machine.maxStateBytes, before);
   const checkSize = (bytes: number): void => {
     if (bytes <= limit) return;
+    machine.drafts.retryBelowBytes = RETRY_BELOW * before;
     throw new RangeError(
-      `with its new indexes the state would exceed the quota of ${sizeText(machine.maxStateBytes)}; raise maxStateBytes, or delete rows`,
+      `with its new indexes the state would exceed the quota of ${sizeText(machine.maxStateBytes)}; raise maxStateBytes, or delete rows. The switch is tried again each time that the state has shrunk by a hundredth`,
     );
   };
-  if (!(yield* trial(machine, next, checkSize))) return false;
+  if (!(yield* trial(machine, next, stepperOf(next, "throws"), checkSize))) return false;
   machine.drafts.tried(next.version);
   return true;
 }
 
-function* trial(machine: MachineInstance, next: Parts, onGrowth: (bytes: number) => void): Generator<number, boolean> {
+function* trial(
+  machine: MachineInstance,
+  next: Parts,
+  step: Stepper,
+  onGrowth: (bytes: number) => void,
+): Generator<number, boolean> {
   const { parts, faults, drafts } = machine;
   const copy = yield* copyOf(machine, parts, machine.state);
   if (copy === undefined) return false;
@@ -121,17 +136,17 @@ function* trial(machine: MachineInstance, next: Parts, onGrowth: (bytes: number)
   if (faults.guard("migrate", undefined, check) === undefined) return false;
   if (!(migrated instanceof TableState)) return (yield* copyOf(machine, next, migrated)) !== undefined;
   try {
-    yield* drafts.draft(next.indexes ?? {}, migrated, machine.tables, stepperOf(next), onGrowth);
+    yield* drafts.draft(next.indexes ?? {}, migrated, machine.tables, step, onGrowth);
     return true;
   } catch (error) {
-    faults.report("indexes", undefined, error);
+    faults.report(drafts.retryBelowBytes === undefined ? "indexes" : "the quota", undefined, error);
     return false;
   }
 }
 
-function* followTables(machine: MachineInstance, next: Parts): Generator<number, boolean> {
+function* followTables(machine: MachineInstance, step: Stepper): Generator<number, boolean> {
   try {
-    yield* machine.drafts.follow(machine.tables, stepperOf(next));
+    yield* machine.drafts.follow(machine.tables, step);
   } catch {
     // `migrate` might convert or delete the row that has failed, so only a new trial can tell.
     machine.drafts.clear();
@@ -139,8 +154,13 @@ function* followTables(machine: MachineInstance, next: Parts): Generator<number,
   return true;
 }
 
-function stepperOf(parts: Parts): Stepper {
-  return (build) => asIndexing(parts, () => build.step());
+function stepperOf(parts: Parts, onFailure: OnFailure): Stepper {
+  return (build) =>
+    asIndexing(parts, () => {
+      const work = build.step();
+      if (onFailure === "throws") build.check();
+      return work;
+    });
 }
 
 /**

@@ -12,12 +12,6 @@ const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 /** Up to this length, a loop is faster than `TextEncoder` and `TextDecoder`. */
 const SHORT_TEXT_LENGTH = 24;
 
-/**
- * From this length on, V8 concatenates strings lazily. A string built character by character would retain one object
- * per character.
- */
-const ROPE_LENGTH = 13;
-
 /** Up to this length, a copy loop is faster than creating a subarray. */
 const FEW_BYTES = 64;
 
@@ -359,6 +353,11 @@ export class Reader {
     return this.#source.subarray(start, this.offset);
   }
 
+  /** See `latin1Of`. */
+  latin1(length: number): string {
+    return latin1Of(this.#source, this.#take(length), length);
+  }
+
   utf8(byteLength: number): string {
     const at = this.#take(byteLength);
     if (byteLength <= SHORT_TEXT_LENGTH) {
@@ -388,6 +387,11 @@ export class Reader {
     const text = this.utf8(byteLength);
     if (text.length === byteLength) nameCache[slot] = text;
     return text;
+  }
+
+  /** A short string that is not the key of an object. */
+  shortValue(byteLength: number): string {
+    return this.name(byteLength);
   }
 
   utf16(units: number): string {
@@ -448,23 +452,19 @@ export class Reader {
   }
 
   #ascii(at: number, length: number): string | undefined {
-    if (length >= ROPE_LENGTH) return this.#longerAscii(at, length);
-    let text = "";
-    for (let index = at; index < at + length; index++) {
-      const byte = this.#source[index]!;
-      if (byte >= 0x80) return undefined;
-      text += String.fromCharCode(byte);
-    }
-    return text;
+    let bits = 0;
+    for (let index = at; index < at + length; index++) bits |= this.#source[index]!;
+    return bits < 0x80 ? latin1Of(this.#source, at, length) : undefined;
   }
+}
 
-  #longerAscii(at: number, length: number): string | undefined {
-    const units = new Array<number>(length);
-    for (let index = 0; index < length; index++) {
-      const byte = this.#source[at + index]!;
-      if (byte >= 0x80) return undefined;
-      units[index] = byte;
-    }
-    return String.fromCharCode(...units);
-  }
+/** One array for each length, because a new one would take eight times the memory of its string. */
+const unitsByLength: number[][] = [];
+
+/** A flat string with one character for each of a few hundred bytes at most. */
+export function latin1Of(bytes: Uint8Array, at: number, length: number): string {
+  // An array is spread into arguments faster than a byte array.
+  const units = (unitsByLength[length] ??= Array.from({ length }, () => 0));
+  for (let index = 0; index < length; index++) units[index] = bytes[at + index]!;
+  return String.fromCharCode.apply(undefined, units);
 }

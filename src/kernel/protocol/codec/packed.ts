@@ -3,7 +3,7 @@
  * array has 200 bytes of overhead.
  * @module
  */
-import { Reader } from "./bytes.ts";
+import { latin1Of, Reader } from "./bytes.ts";
 import { readValue } from "./values.ts";
 
 export type Packed = string | Uint8Array;
@@ -15,12 +15,7 @@ const scratch: Uint8Array = /* @__PURE__ */ new Uint8Array(MAX_PACKED_STRING);
 
 /** Copies an encoded value. */
 export function packBytes(bytes: Uint8Array, maxStringBytes: number): Packed {
-  const { length } = bytes;
-  if (length > maxStringBytes) return new Uint8Array(bytes);
-  // An array is spread into arguments faster than a byte array.
-  const units = new Array<number>(length);
-  for (let at = 0; at < length; at++) units[at] = bytes[at]!;
-  return String.fromCharCode.apply(undefined, units);
+  return bytes.length > maxStringBytes ? new Uint8Array(bytes) : latin1Of(bytes, 0, bytes.length);
 }
 
 export function unpackValue(packed: Packed, maxDepth?: number, ReaderType: typeof Reader = Reader): unknown {

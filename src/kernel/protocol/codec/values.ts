@@ -500,7 +500,7 @@ export function stepName(step: unknown): string {
 function readAny(reader: Reader, depth: number): unknown {
   const tag = reader.u8();
   if (tag < SHORT_STRING) return tag;
-  if (tag < SHORT_OBJECT) return reader.name(tag & 0x1f);
+  if (tag < SHORT_OBJECT) return reader.shortValue(tag & 0x1f);
   if (tag < SHORT_ARRAY) return readObject(reader, tag & 0x0f, depth);
   if (tag < NULL) return readArray(reader, tag & 0x0f, depth);
   if (tag >= 0xe0) return tag - 0x100;

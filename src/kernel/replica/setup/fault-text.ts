@@ -9,6 +9,8 @@ export function faultText({ machine, where, viewstamp, error }: MachineFault): s
   const why = error instanceof Error ? error.message : String(error);
   // The error names the index and the row. Its stack has no frame of the machine's code.
   if (where === "indexes") return `machine "${machine}" cannot build its indexes: ${why}${INDEX_ADVICE}`;
+  if (where === "the quota") return `machine "${machine}" keeps its version for now: ${why}`;
+  if (where === "a rebuild") return `machine "${machine}": ${why}`;
   const advice = where === "migrate" ? MIGRATE_ADVICE : "";
   return `machine "${machine}" failed in ${where}${at}: ${why}${lineOf(error)}${advice}`;
 }

@@ -41,6 +41,8 @@ interface Receiving {
    * connection.
    */
   timeoutMs: number;
+  /** The last chunk is restored, and stays in `waiting` until the indexes are rebuilt. */
+  isRebuilding: boolean;
   /** The storage is committing the complete snapshot, which can no longer be abandoned. */
   installing: boolean;
   /**
@@ -116,14 +118,23 @@ export class SnapshotReceiver {
 
   onOffer({ at, chunks }: SnapshotOffer, now: number): void {
     if (at.seqno < this.#promisedSeqno || chunks < 1 || this.#receiving?.installing === true) return;
-    if (now < this.#notBefore) return;
+    // Each newer snapshot would need the same rebuild, which might then never end.
+    if (now < this.#notBefore || this.#receiving?.isRebuilding === true) return;
     const { info: begun } = this.#receiving ?? {};
     // A different chunk count means that the state was split differently, so the chunks of the two cannot be mixed.
     if (begun === undefined || !sameViewstamp(begun.at, at) || begun.chunks !== chunks) {
       const restoration = this.#node.state.restore(at);
       const { suspectMs: timeoutMs } = this.#node.options;
       const info = { at, chunks };
-      const progress = { waiting: [], next: 0, stored: 0, progressAt: now, timeoutMs, installing: false };
+      const progress = {
+        waiting: [],
+        next: 0,
+        stored: 0,
+        progressAt: now,
+        timeoutMs,
+        isRebuilding: false,
+        installing: false,
+      };
       this.#receiving = { info, restoration, isRepair: this.#node.log.contains(at), ...progress };
       // The storage abandons any snapshot that this node is saving.
       this.#node.snapshots.policy.abandoned();
@@ -145,13 +156,17 @@ export class SnapshotReceiver {
   /** Restores the next chunk that has arrived. */
   continued(now: number): void {
     const receiving = this.#receiving;
-    const bytes = receiving?.waiting.shift();
+    const bytes = receiving?.waiting[0];
     if (receiving === undefined || bytes === undefined) return;
     const { output } = this.#node;
     try {
-      receiving.restoration.chunk(bytes);
+      const { restoration } = receiving;
+      const isLast = receiving.next + 1 === receiving.info.chunks;
+      if (!receiving.isRebuilding) restoration.chunk(bytes);
+      receiving.isRebuilding = isLast && restoration.rebuild?.() === true;
+      if (receiving.isRebuilding) return this.#node.scheduler.requestContinue();
       // Validate before installing, so that an invalid snapshot never replaces a valid state.
-      if (receiving.next + 1 === receiving.info.chunks) receiving.restoration.check();
+      if (isLast) restoration.check();
     } catch (error) {
       if (error instanceof ViewstampError && error.code === "WrongMachine") throw error;
       output.path("badSnapshotChunk");
@@ -164,6 +179,7 @@ export class SnapshotReceiver {
     }
     output.push({ type: "measure", work: "restore" });
     output.push({ type: "storeChunk", at: receiving.info.at, index: receiving.next, bytes });
+    receiving.waiting.shift();
     receiving.next++;
     if (receiving.waiting.length > 0) this.#node.scheduler.requestContinue();
   }

@@ -6,6 +6,10 @@ import type { Random } from "../../../../src/testing/simulator/world/random.ts";
 
 const byRest = (row) => (row % 5 === 0 ? undefined : [row % 3]);
 
+function* byDivisor(row, key) {
+  for (const divisor of [2, 3]) if (row % divisor === 0) yield [divisor % 3, Number(key === 4)];
+}
+
 function write(state, [op, name, key, value]) {
   if (op === "set") state[name].set(key, value);
   else if (op === "delete") state[name].delete(key);
@@ -26,6 +30,7 @@ function scan(state, [op, name, key, n, options]) {
   if (op === "prefix") return state.b.prefix([user], within([user, 1], [user, n === 5 ? "2" : 2]));
   if (op === "between" && name === "b") return state.b.between([user], n % 2 ? [user, 2] : ["u2"], within([user], key));
   if (op === "between") return state.c.between(n, 2 * n + 1, within(n + 1, n + 2));
+  if (op === "by" && name === "a") return state.c.by(byDivisor, [n % 3], within([n % 3, 0, 5], [n % 3, 0, 2 * n]));
   if (op === "by") return state.c.by(byRest, [n % 3], within([n % 3, 5], [n % 3, n === 5 ? "8" : 2 * n]));
   if (op === "snapshot") return state[name].snapshot();
   return state[name][op](n === 4 ? undefined : key);
@@ -61,7 +66,7 @@ const parts = {
     later: command(v.number(), (state, ms, { now }) => void (state.dueAt = now + ms)),
   },
   queries: { read: query(v.any(), (state, steps, ctx) => steps.map((step) => read(state, step, ctx))) },
-  indexes: { c: { byRest } },
+  indexes: { c: { byRest, byDivisor } },
   deadline: ({ dueAt }) => dueAt || undefined,
   tick(state, { now }) {
     state.dueAt = 0;

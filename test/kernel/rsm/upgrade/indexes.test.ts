@@ -10,6 +10,7 @@ import { featureLevel, SYSTEM_MACHINE, versionOf } from "../../../../src/kernel/
 import { SeededRandom } from "../../../../src/kernel/util/random.ts";
 import { withSystem } from "../../../../src/services/gateway/assembly.ts";
 import { sample } from "../../../harness/seeds.ts";
+import { tableDigests } from "../../../harness/table-digests.ts";
 import { CoreCluster } from "../core-cluster.ts";
 import { open, pathCount, replies } from "../kit.ts";
 
@@ -28,6 +29,9 @@ const v1 = defineMachine({
       for (let id = 0; id < count; id++) lots.set(id, { cents: (id * 7) % 100 });
     }),
     put: command(v.any(), ({ lots }, [id, cents]) => void lots.set(id, { cents })),
+    trim: command(v.number(), ({ lots }, size) => {
+      while (lots.size > size) lots.delete(lots.size - 1);
+    }),
   },
   queries: {
     isSorted: query(v.undefined(), ({ lots }) => {
@@ -41,10 +45,10 @@ const indexed = (previous, more = {}) =>
 
 function cluster(nodes: string, level = 8, options = {}) {
   const ids = [...nodes];
-  const build = { machines: [v1], level };
+  const build = { machines: [v1], level, hooks: {} };
   const floorVersions = [{ name: SYSTEM_MACHINE, version: 7 }];
   const world = new CoreCluster(ids, { floorVersions, ...options }, 7, {}, () =>
-    replicated(withSystem(build.machines, build.level)),
+    replicated(withSystem(build.machines, build.level), build.hooks),
   );
   const primary = () => ids.find((id) => world.node(id).up && world.node(id).core.acceptsRequests);
   const settle = () =>
@@ -82,7 +86,7 @@ for (let seed = 1; seed <= Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(2, 16
     const below = (limit: number) => Math.floor(random.next() * limit);
     const options = below(2) === 0 ? {} : { snapshotEveryEntries: 8 };
     const ids = seed % 4 === 0 ? ["a"] : ["a", "b", "c"];
-    const { world, build, settle, stateOf, versions, restart, call } = cluster(ids.join(""), 8, options);
+    const { world, build, settle, stateOf, versions, restart, call } = cluster(ids.join(""), 8 + (seed % 2), options);
     call("fill", ROWS);
     world.sliceMs = 10;
     // Without a snapshot after the switch, a restart replays it.
@@ -132,7 +136,7 @@ test("a node that gets a snapshot during its build ends with the same index", ()
   settle();
   world.until("c has switched", () => versions() === "222", 20_000);
   assert.is(pathCount(world, "c", "snapshotInstalled"), 1);
-  assert.equal(stateOf("c").machine.tableDigests(), stateOf("a").machine.tableDigests());
+  assert.equal(tableDigests(stateOf("c").machine), tableDigests(stateOf("a").machine));
 });
 
 test("a row that the index refuses keeps the old version running, until it is fixed", () => {
@@ -149,58 +153,59 @@ test("a row that the index refuses keeps the old version running, until it is fi
   world.until("the switch", () => versions() === "222", 20_000);
 });
 
-const byCentsDown = (lot) => [-lot.cents];
-/** Version 2, whose function is edited in place. */
-const edited = (index) => indexed(v1, { indexes: { lots: { byCents: index } } });
+for (const nodes of ["a", "abc"])
+  test(`${nodes}: a switch that the quota refuses is tried again when the state has shrunk`, () => {
+    const { world, build, settle, stateOf, versions, restart, call } = cluster(nodes, 9);
+    call("fill", ROWS);
+    const bytes = stateOf("a").machine.memory.counted().bytes;
+    let refusals = 0;
+    Object.assign(build, { machines: [indexed(v1)], hooks: { maxStateBytes: bytes * 1.2, trace: () => refusals++ } });
+    restart(...nodes);
+    settle();
+    const refusalsAfter = (size: number) => {
+      refusals = 0;
+      call("trim", size);
+      world.run(2000);
+      return refusals / nodes.length;
+    };
+    refusalsAfter(ROWS);
+    assert.equal([ROWS - 1, ROWS - 2, ROWS - 100].map(refusalsAfter), [0, 0, 1]);
+    assert.ok(stateOf("a").machine.memory.counted().bytes < bytes, "a refused build leaves nothing in the quota");
+    assert.not.match(versions(), "2");
+    call("trim", 100);
+    world.until("the switch", () => !versions().includes("1"), 20_000);
+    for (const id of nodes) assert.is(world.node(id).core.status().trouble, "");
+  });
 
-test("an edited index stops the start, and version 3 with the old function in version 2 reaches each node in turn", () => {
-  const { world, build, settle, stateOf, versions, restart, call } = cluster("abc", 8, { snapshotEveryEntries: 4 });
+test("a node with another function rebuilds a peer's index in slices, and agrees with the others", () => {
+  const { world, build, settle, stateOf, versions, restart, call } = cluster("abc", 9, { snapshotEveryEntries: 4 });
   build.machines = [indexed(v1)];
   restart("a", "b", "c");
   world.until("the switch", () => versions() === "222", 20_000);
+  world.kill("c");
+  call("fill", 10 * ROWS);
   for (let id = 0; id < 12; id++) call("put", [id, id]);
   world.run(1000);
-  build.machines = [edited(byCentsDown)];
-  assert.throws(() => restart("c"), /"lots.byCents" of machine "shop" .* raise the version/);
-  call("put", [1, 20]);
-  build.machines = [indexed(edited(byCentsDown), { indexes: { lots: { byCentsDown } } })];
-  assert.throws(() => world.restart("c"), /Give version 2 its old function back/);
-  build.machines = [indexed(edited(byCents), { indexes: { lots: { byCentsDown } } })];
+  restart("a", "b");
+  call("put", [1, 1]);
+  const byCentsDown = (lot) => [-byCents(lot)[0]];
+  const queries = { dearest: query(v.undefined(), ({ lots }) => lots.by(byCentsDown).next().value[0]) };
+  build.machines = [indexed(v1, { indexes: { lots: { byCents: byCentsDown } }, queries })];
+  let mostCalls = 0;
+  world.watch = (id, _core, step) => {
+    calls = 0;
+    step();
+    if (id === "c") mostCalls = Math.max(mostCalls, calls);
+  };
+  world.sliceMs = 20;
   world.restart("c");
-  for (const id of "ba") {
-    settle();
-    call("put", [2, 30]);
-    world.run(1000);
-    for (const one of "abc") assert.is(world.node(one).core.status().divergence, undefined);
-    restart(id);
-  }
-  world.until("the switch", () => versions() === "333", 20_000);
-  call("put", [3, 40]);
+  settle();
+  call("put", [5, 1000]);
   world.run(1000);
-  for (const id of "abc") {
-    assert.equal(stateOf(id).machine.tableDigests(), stateOf("a").machine.tableDigests());
-    assert.is(world.node(id).core.status().trouble, "");
-  }
-});
-
-test("a replica whose edit shows only in later rows keeps its vote, and its status names the index", () => {
-  const { world, build, settle, versions, restart, call } = cluster("abc");
-  build.machines = [indexed(v1)];
-  restart("a", "b", "c");
-  world.until("the switch", () => versions() === "222", 20_000);
-  settle();
-  const backup = [..."abc"].find((id) => !world.node(id).core.acceptsRequests);
-  build.machines = [edited((lot) => (lot.cents > 50 ? undefined : byCents(lot)))];
-  restart(backup);
-  settle();
-  call("put", [1, 99]);
-  world.until(
-    "the refusal",
-    () => /"lots.byCents".*raise the version/.test(world.node(backup).core.status().trouble),
-    20_000,
-  );
-  call("put", [2, 1]);
-  assert.is(world.members(backup), "abc");
+  assert.is(pathCount(world, "c", "snapshotInstalled"), 1);
+  assert.ok(mostCalls > 0 && mostCalls < 2 * ROWS, `a step indexed ${mostCalls} rows`);
+  assert.is(decodeReply(stateOf("c").query(encodeCall("shop", "dearest", undefined))).value, 5);
+  assert.equal([stateOf("c").hash, world.node("c").core.status().divergence], [stateOf("a").hash, undefined]);
 });
 
 for (const nodes of ["a", "abc"])

@@ -1,0 +1,17 @@
+import { indexesOf, rowsOf } from "../../src/kernel/machine/table.ts";
+import { tableNames } from "../../src/kernel/machine/table-state.ts";
+
+/** The digest of each table of the running machines, followed by those of its indexes. A recorded log pins this form. */
+export function tableDigests(machine): unknown[] {
+  return machine.userMachines.flatMap((name: string) => {
+    const state = machine.stateOf(name);
+    return tableNames(state).flatMap((field) => [
+      [`${name}.${field}`, rowsOf(state[field]).digest],
+      ...indexesOf(state[field]).declared.map((index) => [
+        `${name}.${field}.${index.name}`,
+        index.entries.digest,
+        `${name}.${field}`,
+      ]),
+    ]);
+  });
+}
