@@ -4,7 +4,7 @@
  * @module
  */
 import type { Key } from "../../kernel/machine/table-keys.ts";
-import { HOLEY_TABLES_FORMAT, MARKED_TABLES_FORMAT, TABLES_FORMAT } from "../../kernel/machine/table-state.ts";
+import { isTablesFormat } from "../../kernel/machine/table-state.ts";
 import { badMessage, Reader } from "../../kernel/protocol/codec/bytes.ts";
 import { decodeStored } from "../../kernel/protocol/codec/stored.ts";
 import { readValue } from "../../kernel/protocol/codec/values.ts";
@@ -13,7 +13,6 @@ import type { Store } from "../../services/kv/state.ts";
 import { entriesIn } from "./key-survey.ts";
 import { entryCells, rowCells, type SqlTable, type SqlTables } from "./sql-tables.ts";
 
-const TABLE_FORMATS: readonly unknown[] = [TABLES_FORMAT, MARKED_TABLES_FORMAT, HOLEY_TABLES_FORMAT];
 /** A longer first value names no format. It may be a whole state, and is not decoded. */
 const MAX_FORMAT_BYTES = 32;
 
@@ -49,7 +48,7 @@ export class MachineExport implements Contents {
 
   take(value: Uint8Array): void {
     if (this.#contents !== undefined) return this.#contents.take(value);
-    const hasTables = value.length <= MAX_FORMAT_BYTES && TABLE_FORMATS.includes(decodeStored(value));
+    const hasTables = value.length <= MAX_FORMAT_BYTES && isTablesFormat(decodeStored(value));
     this.#contents = hasTables ? new Tables(this.#name, this.#tables) : opaque(this.#name);
   }
 
