@@ -33,7 +33,7 @@ export const tables: Command = {
       "is not a snapshot of one moment. The exit code is 5 if the table does not exist.",
     "A row larger than --max-body-bytes of the nodes is shown with its size only.",
     "An index is listed as MACHINE.TABLE.INDEX. It shows its table's rows in its own order, under keys of the form " +
-      `[parts, key]. For an index, --from takes such a key, or only parts, as in '["ada"]'.`,
+      `[parts, key]. For an index, --from takes such a key, or only parts: ada, or '["ada", 7]'.`,
   ],
   run,
 };

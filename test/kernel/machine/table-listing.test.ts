@@ -53,6 +53,24 @@ test("generated tables are listed whole, in bounded pages", async () => {
   }
 });
 
+test("a first part needs no brackets or quotes, and a page says whether its key is missing", async () => {
+  for (const [keys, searches] of [
+    [["7", "ada"], { 7: [0, false], '"7"': [0, false], ad: [1, true], ada: [1, false] }],
+    [[7, 77], { 7: [0, false], 8: [1, true] }],
+    [[7n, 77n], { 77: [1, false], 8: [1, true] }],
+  ] as const) {
+    for (const keyOf of [(part) => part, (part) => [part, 1]]) {
+      const host = hostOf(new Table(keys.map((part, at) => [keyOf(part), at])), 2000);
+      const ask = async (machine, name, input) => host.ask(machine, name, input);
+      const [info] = await listTables(ask);
+      for (const [from, expected] of Object.entries(searches)) {
+        const { rows, isPastKey } = await readRows(ask, info, { from });
+        assert.equal([Number(rows[0].row), isPastKey], expected, from);
+      }
+    }
+  }
+});
+
 test("a page continues after a key that has been deleted", () => {
   const host = hostOf(new Table([[3, "c"]]), 2000);
   assert.is(host.ask("~system", "rows", { machine: "box", table: "rows", after: 2 }).entries[0].key, 3);

@@ -3,7 +3,7 @@
  * @module
  */
 
-import type { RowSearch, RowText } from "../../../kernel/client/admin/tables.ts";
+import type { RowPage, RowSearch } from "../../../kernel/client/admin/tables.ts";
 import type { TableInfo } from "../../../kernel/machine/table-listing.ts";
 import type { Gauge } from "../../../kernel/protocol/machine.ts";
 import type { NodeId } from "../../../kernel/protocol/view.ts";
@@ -351,7 +351,7 @@ export interface Calls {
   readonly locks: [input: LockSearch, result: LockPage];
   readonly sessions: [input: { readonly from: number }, result: SessionPage];
   readonly machines: [input: object, result: { readonly rows: readonly MachineRow[] }];
-  readonly rows: [input: RowSearch & Pick<TableInfo, "machine" | "table">, result: Page<RowText, string>];
+  readonly rows: [input: RowSearch & Pick<TableInfo, "machine" | "table">, result: RowPage];
   readonly keys: [input: KeySearch, result: KeyPage];
   readonly key: [input: { readonly key: string }, result: KeyDetail | null];
   readonly write: [input: KeyWrite, result: KeyWritten];

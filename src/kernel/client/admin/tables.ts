@@ -28,20 +28,45 @@ export async function listTables(ask: Ask): Promise<TableInfo[]> {
   return (await ask(SYSTEM_MACHINE, "tables", undefined)) as TableInfo[];
 }
 
-export async function readRows(
-  ask: Ask,
-  { machine, table, keyType }: TableInfo,
-  { from, after }: RowSearch,
-): Promise<{ rows: RowText[]; next: string | undefined }> {
-  const input = { machine, table, from: keyOf(from, keyType), after: keyOf(after ?? "", keyType) };
-  const { entries, hasMore } = (await ask(SYSTEM_MACHINE, "rows", input)) as TablePage;
-  const text = (value: unknown): string => JSON.stringify(toJson(value));
+export interface RowPage {
+  readonly rows: readonly RowText[];
+  readonly next: string | undefined;
+  /** Whether this first page begins after `from`, because no key is `from` or begins with its parts. */
+  readonly isPastKey: boolean;
+}
+
+export async function readRows(ask: Ask, { machine, table, keyType }: TableInfo, search: RowSearch): Promise<RowPage> {
+  const read = async (position: object): Promise<TablePage> =>
+    (await ask(SYSTEM_MACHINE, "rows", { machine, table, ...position })) as TablePage;
+  const after = keyOf(search.after ?? "", keyType);
+  const typed = after === undefined ? search.from : "";
+  const isOnePart = keyType === "object" && typed !== "" && !typed.startsWith("[");
+  const from = isOnePart ? [partOf(typed, (await read({})).entries[0]?.key)] : keyOf(typed, keyType);
+  const { entries, hasMore } = await read({ from, after });
   const rows = entries.map(({ key, bytes, row }) => ({
     key: text(key),
     bytes,
     row: row && text(decodeValue(row, STATE_DEPTH)),
   }));
-  return { rows, next: hasMore ? rows.at(-1)?.key : undefined };
+  const isPastKey = from !== undefined && entries.length > 0 && !isFoundBy(from, entries[0]!.key);
+  return { rows, next: hasMore ? rows.at(-1)?.key : undefined, isPastKey };
+}
+
+function text(value: unknown): string {
+  return JSON.stringify(toJson(value));
+}
+
+/** The key of an index is `[parts, key]`. */
+function isFoundBy(from: unknown, key: unknown): boolean {
+  if (!Array.isArray(from)) return from === key;
+  const begins = (parts: unknown): boolean => Array.isArray(parts) && text(parts.slice(0, from.length)) === text(from);
+  return begins(key) || begins((key as unknown[])[0]);
+}
+
+/** The first part of a key or of an index's entry. Digits are a string or a number, as in the key `sample`. */
+function partOf(typed: string, sample: unknown): unknown {
+  const mayBeJson = /^(["{]|-?\d+(\.\d+)?(e[+-]?\d+)?$)/i.test(typed);
+  return mayBeJson ? keyOf(typed, typeof [sample].flat(2)[0]) : typed;
 }
 
 /** A key is JSON, but a string needs no quotes and a bigint no tag. An empty table has no type of key. */

@@ -3,7 +3,7 @@ import { json } from "node:stream/consumers";
 import type { Page, Request, Route } from "playwright-core";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { generateSecret, issueCredential } from "../../../../mod.ts";
+import { defineMachine, generateSecret, issueCredential, Table } from "../../../../mod.ts";
 import { viewstampJobs } from "../../../../src/entry/jobs.ts";
 import { kv as kvMachine } from "../../../../src/services/kv/machine.ts";
 import { locks } from "../../../../src/services/locks/machine/machine.ts";
@@ -299,6 +299,28 @@ inBrowser("a list whose call hangs says how old it is, and does not rest for tha
   await page.getByRole("timer").waitFor({ state: "detached" });
   assert.is(await page.evaluate("Math.max(...rests)"), 1000);
   await page.unrouteAll({ behavior: "ignoreErrors" });
+});
+
+inBrowser("an index is searched without brackets or quotes, and a missing key gets a note", async () => {
+  const tracker = defineMachine({
+    name: "tracker",
+    version: 1,
+    init: () => ({ issues: new Table(["user1", "user77", "user9"].map((owner, id) => [id, { owner }])) }),
+    indexes: { issues: { byOwner: ({ owner }) => [owner] } },
+    commands: {},
+  });
+  const cluster = await Cluster.ready(["a"], { ...CALM, machines: [tracker] });
+  const page = await open(pageUrl(cluster, "a"), "#machines?machine=tracker&table=issues.byOwner");
+  const note = page.getByText("No row has the key");
+  for (const text of ["user77", '"user77"', '["user77"]', '[["user77"],1]']) {
+    await field(page, "From key").fill(text);
+    await page.getByText("2 rows on page 1").waitFor();
+    assert.is(await note.count(), 0, text);
+    await field(page, "From key").fill("user8");
+    await page.getByText("1 row on page 1").waitFor();
+    assert.is(await note.innerText(), "No row has the key user8. These are the rows after it.");
+  }
+  await look(page, "missing-key");
 });
 
 inBrowser("an edit of a schedule keeps a tag that has a comma", async () => {

@@ -5,8 +5,8 @@
 import { useState } from "preact/hooks";
 import type { RowText } from "../../../../kernel/client/admin/tables.ts";
 import { bytes, formattedJson } from "./format.ts";
-import { badge, el, elWith, userBlock, userText, type View } from "./html.ts";
-import { optionalText } from "./jobs/common.ts";
+import { badge, el, elWith, notice, userBlock, userText, type View } from "./html.ts";
+import { named, optionalText } from "./jobs/common.ts";
 import { usePoll } from "./poll.ts";
 import { fittedWidths, inColumns, type RowCells } from "./row-cells.ts";
 import { type Column, expander, listing, table, usePaging, useSearchBox } from "./table.ts";
@@ -48,9 +48,11 @@ export function TableRows(names: { readonly machine: string; readonly table: str
     el("b", userText(`${names.machine}.${names.table}`)),
   ];
   const empty = from === "" ? "The table is empty." : "No row has this key or a later one.";
+  const isPastKey = polled.data?.isPastKey && !polled.isLoading;
+  const missing = isPastKey && notice("warn", "No row has the key ", named(from), ". These are the rows after it.");
   return el(
     "section.panel",
     el("div.toolbar", el("div.breadcrumbs", path), searchBox),
-    listing(polled, paging, { noun: "row", empty }, show),
+    listing(polled, paging, { noun: "row", empty }, (page) => [missing, show(page)]),
   );
 }
