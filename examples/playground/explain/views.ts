@@ -85,7 +85,7 @@ function ballotCard(instance: Instance, record: BallotRecord): BallotCard {
   const refused = (message: Refusal["message"]): string[] => {
     const ofMessage = refusals.values().filter((refusal) => refusal.message === message);
     return [...Map.groupBy(ofMessage, ({ reason }) => reason)].map(
-      ([reason, all]) => `Refused ${MESSAGES[message]}: ${list(all.map(({ id }) => id))}, ${REASONS[reason]}.`,
+      ([reason, all]) => `Refused: ${MESSAGES[message]}, by ${list(all.map(({ id }) => id))}, ${REASONS[reason]}.`,
     );
   };
   const lines = [

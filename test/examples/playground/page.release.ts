@@ -222,8 +222,10 @@ test("a view says why suspected members stay, and why the others are left out", 
   await visitor.wait(1500);
   await visitor.press(...[..."abcde"].map((id) => `Cut off ${id}`));
   await visitor.wait(5000);
-  await visitor.press(...[..."abcde"].map((id) => `Reconnect ${id}`));
-  await visitor.until("view 2", () => visitor.world.newest.vid > 1);
+  for (const id of "abcde") {
+    await visitor.press(`Reconnect ${id}`);
+    await visitor.wait(700);
+  }
   const { title, text } = visitor.report.views.find(({ vid }) => vid === 2);
   await screenshot("suspects");
   assert.is(title, "a b c, led by a");
@@ -244,7 +246,7 @@ test("a ballot says which message a node has refused", async () => {
   await screenshot("refusal");
   const refusals = await page.locator("details[open] li", { hasText: "Refused" }).allTextContents();
   assert.ok(refusals.length > 0);
-  for (const line of refusals) assert.match(line, /^Refused (prepare|a repeated prepare|accept): /);
+  for (const line of refusals) assert.match(line, /^Refused: (prepare|a repeated prepare|accept), by [a-e]/);
 });
 
 test("a button keeps the focus when its meaning changes, and so does an open view", async () => {

@@ -213,7 +213,7 @@ const BALLOT = {
     ballot.name.endsWith(`${id})`) && votersOf(w, ballot, "promised")[0] === id,
   "Promised: (.*)": (w, ballot, ids) => same(idsIn(ids), votersOf(w, ballot, "promised")),
   "Accepted: (.*)": (w, ballot, ids) => same(idsIn(ids), votersOf(w, ballot, "accepted")),
-  "Refused (prepare|a repeated prepare|accept): (.*), (while in touch with the primary|for a higher ballot)": (
+  "Refused: (prepare|a repeated prepare|accept), by (.*), (while in touch with the primary|for a higher ballot)": (
     w,
     { vid, name },
     message,
