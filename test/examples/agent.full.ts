@@ -195,7 +195,17 @@ test("a task that waits for its turn says so, and a task of only spaces is refus
   await page.getByText("If the writing copy has died").waitFor();
   await jobs.resume("agent", { group: "ada" });
   await page.getByText("The agent waits for you.").waitFor();
-  assert.equal(faults, []);
+
+  // A task that has written something waits in the same way.
+  await page.unroute("**/state");
+  await jobs.pause("search");
+  await page.getByLabel("Task").fill("Wait again.");
+  await page.getByRole("button", { name: "Start" }).click();
+  await page.getByText("The task waits for its sources").waitFor();
+  await jobs.pause("agent", { group: "ada" });
+  await jobs.resume("search");
+  await page.getByText("The task waits for its turn.").waitFor();
+  assert.equal([await transcriptOn(page), faults], [["Wait again."], []]);
 });
 
 test("the page connects again after a load balancer's error page", async () => {
