@@ -13,10 +13,13 @@ import {
 } from "../../../mod.ts";
 import { kv } from "../../../src/entry/kv.ts";
 import { openTest } from "../../../src/entry/testing.ts";
+import { storesOf } from "../../../src/kernel/client/store.ts";
+import { encodeReply } from "../../../src/kernel/protocol/calls.ts";
 import { decodeHelloReply, encodeHelloReply } from "../../../src/kernel/protocol/codec/hello-codec.ts";
 import { decodeServerFrame } from "../../../src/kernel/protocol/codec/wire.ts";
 import { MAX_PAGE_ENTRIES } from "../../../src/services/kv/pages.ts";
 import { block, sleep, test, until } from "../../harness/virtual-time.ts";
+import { ScriptedCluster } from "./scripted-cluster.ts";
 
 const countOf = ({ counts }) => counts.get("n") ?? 0;
 const counter = defineMachine({
@@ -162,6 +165,63 @@ test("an update above a cut's burst arrives in parts, and never starts over", as
   await stores[0].sync();
   assert.equal(looks.at(-1), { counts: range(50).fill(0), isLive: true });
   assert.ok(tap.bytes < 51 * 200_000 && !tap.types.has("declined"), `${tap.bytes} bytes`);
+});
+
+test("a store above the limit on subscriptions fails alone, and joins when there is capacity", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: counter, maxSubscriptions: 2 });
+  const page = await cluster.connect();
+  const [first, second, third] = range(3).map((at) => page.count.store(at));
+  const stop = first.subscribe(() => {});
+  const looks = listen([second, third]);
+  await page.add("n", plusOne(second));
+  await second.sync();
+  assert.equal([looks.at(-1).counts, third.getSnapshot().error.code], [[1, undefined], "QuotaExceeded"]);
+  stop();
+  await until("the retry", () => looks.at(-1).isLive);
+  assert.equal(looks.at(-1).counts, [1, 1]);
+});
+
+test("a store that the primary refuses for now is not live while the others go on, and then joins them", async () => {
+  const world = new ScriptedCluster();
+  const members = [];
+  let [count, isRefusing, turn] = [0, false, 0];
+  const cut = () => {
+    const body = encodeReply({ type: "ok", value: count });
+    const results = members
+      .slice(0, isRefusing ? 1 : 2)
+      .map((member) => ({ type: "streamed", xid: turn, member, number: 0, body }));
+    return [...results, { type: "reached", xid: turn, number: 0, isWhole: true }];
+  };
+  const refusal = () => ({ type: "declined", xid: members[1], code: "OVERLOADED", outcomeUnknown: false, text: "" });
+  const node = world.node("a", { welcome: { hasStreams: true } });
+  node.answer = ({ type, xid }) => {
+    if (type === "ping") return [{ type: "pong", xid, at: 1, unchanged: [] }];
+    if (type === "subscribe" && !members.includes(xid)) members.push(xid);
+    if (type !== "advance") return isRefusing ? [refusal()] : [];
+    turn = xid;
+    return cut();
+  };
+  const storeOf = storesOf(world.client(), "m", "count", { live() {} });
+  const stores = [storeOf(0), storeOf(1)];
+  const stateOf = () => stores.map((store) => store.getSnapshot()).map(({ value, isLive }) => [value, isLive]);
+  listen(stores);
+  await world.clock.advance(10);
+  [count, isRefusing] = [1, true];
+  node.end.send(refusal(), ...cut());
+  for (const ms of [0, 5000]) {
+    await world.clock.advance(ms);
+    await world.settle();
+    assert.equal(stateOf(), [
+      [1, true],
+      [0, false],
+    ]);
+  }
+  isRefusing = false;
+  await world.clock.advance(5000);
+  assert.equal(stateOf(), [
+    [1, true],
+    [1, true],
+  ]);
 });
 
 test("a reader that has stopped is sent one window, and gets the latest state when it reads again", async () => {

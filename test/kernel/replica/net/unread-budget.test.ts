@@ -55,4 +55,28 @@ test("many clients that each ask for one long answer get no more than half of th
   assert.equal(stage.of("cutOff"), []);
 });
 
+test("a cut may exceed its client's share, and beyond the budget its member and its turn are refused", async () => {
+  const stage = new Stage();
+  await stage.start({}, { maxUnreadBytes: 2 ** 20 });
+  const client = await visit(stage);
+  for (let count = 0; count < 9; count++) await visit(stage);
+  const members = [1, 2, 3, 4, 5, 6, 7];
+  const body = new Uint8Array(100_000);
+  const cut = [
+    ...members.map((member) => ({ type: "streamed", xid: 8, member, number: 0, body })),
+    { type: "reached", xid: 8, number: 0, isWhole: true },
+  ];
+  const withdrawn = [];
+  stage.core.answer = ({ message }) => {
+    if (message?.type === "unsubscribe") withdrawn.push(message.xid);
+    return message?.type === "advance" ? cut.map((one) => ({ type: "answer", client: 1, message: one, after: 0 })) : [];
+  };
+  const joins = members.map((xid) => ({ type: "subscribe", xid, known: "", body: new Uint8Array(1), isMember: true }));
+  client.send(...joins, { type: "advance", xid: 8, bytes: 0 });
+  await stage.clock.advance(5);
+  const said = client.said().flatMap(({ type, xid, member }) => (type === "news" ? [] : `${type} ${member ?? xid}`));
+  assert.equal(said, [...members.slice(0, 6).map((member) => `streamed ${member}`), "declined 7", "declined 8"]);
+  assert.equal(withdrawn, [7]);
+});
+
 test.run();
