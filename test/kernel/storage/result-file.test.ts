@@ -68,4 +68,32 @@ test("a file that a crash left half made does not block the next one", async () 
   assert.is(await record(storage, 4), undefined);
 });
 
+/** Returns what the start has found, and the files after a kill. */
+async function runWithProgress(files: Map<string, Uint8Array>, seqno?: number) {
+  const disk = new CrashDisk(files);
+  const storage = storageOn(disk);
+  const { progress } = await open(storage);
+  assert.is(await new Promise((done) => storage.beginProgress(done)), undefined);
+  if (seqno !== undefined) await new Promise((done) => storage.recordProgress({ answered: resultAt(seqno) }, done));
+  return { found: progress?.answered, files: disk.afterKill().contents };
+}
+
+test("the progress survives starts that record none, and a corrupt or cut file is replaced", async () => {
+  const { files } = await runWithProgress((await diskWithResult()).contents, 4);
+  assert.equal((await runWithProgress((await runWithProgress(files)).files)).found, resultAt(4));
+  const whole = files.get("progress") as Uint8Array;
+  for (const at of [0, 10, 30, 60])
+    for (const bytes of [whole.with(at, whole[at]! ^ 4), whole.slice(0, at)]) {
+      const next = await runWithProgress(new Map(files).set("progress", bytes), 5);
+      assert.equal([next.found, (await runWithProgress(next.files)).found], [undefined, resultAt(5)]);
+    }
+});
+
+test("a start removes the digests of rows that an earlier release has left", async () => {
+  const { files } = await runWithProgress(
+    new Map((await diskWithResult()).contents).set("row-digests", new Uint8Array(512)),
+  );
+  assert.not(files.has("row-digests"));
+});
+
 test.run();
