@@ -77,4 +77,14 @@ test("the indexes of a snapshot and of the log after it open whole, twice", asyn
   }
 });
 
+test("an edit in place is refused while the last release can open the data, and runs once that time is ended", async () => {
+  const data = recorded();
+  const machines = [defineMachine({ ...shopOf({ bySeller, bySerial }), version: 2, since: 1 })];
+  const { code, message } = await opened({ data, machines }).catch((error) => error);
+  assert.match(`${code}: ${message}`, /^InvalidOptions: machine "shop" has since, .* level 9.*upgradeAfterMs: 0/);
+  await using app = await opened({ data, machines, upgradeAfterMs: 0 });
+  assert.is((await app.machines.shop.ids("bySeller")).length, LOTS - 1);
+  assert.is((await app.node.status()).machines.find(({ name }) => name === "shop").version, 2);
+});
+
 test.run();

@@ -166,7 +166,8 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
   const raise = (machine: string, version: number): void =>
     void called.set(machine, Math.max(version, called.get(machine) ?? 0));
   const note = (body: Uint8Array): void => {
-    const { subject, body: call } = loggedCall(body);
+    const { subject, body: call, isException } = loggedCall(body);
+    if (isException) raise(SYSTEM_MACHINE, FEATURE_LEVELS.edits);
     if (subject !== undefined) raise(SYSTEM_MACHINE, FEATURE_LEVELS.subjects);
     const { machine, version } = decodeCall(call);
     raise(machine, version);

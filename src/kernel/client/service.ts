@@ -10,6 +10,7 @@ import type { Examples } from "./argument-checks.ts";
 
 /** What a client's core needs to know about a machine. */
 export interface CalledMachine extends MachineVersion {
+  readonly since?: number;
   readonly client?: ClientParts;
 }
 

@@ -49,6 +49,12 @@ const TIMEOUTS = {
   /** After a pause, a node has reconnected and learned of the views that it missed within this time. */
   blameQuery: 10,
 
+  // Deploying an edit
+  /** A stopping primary waits this long for a member to confirm its results, or to ask for the next chunk. */
+  stalledHandOver: 8,
+  /** The transfer of a large state to a member with other code may take minutes. */
+  longestHandOver: 1200,
+
   // Catching up
   /** A learner first repeats its request for a chunk after `suspectMs`. After twice that, it is probed again. */
   idleTransfer: 2,

@@ -4,7 +4,7 @@
  */
 import { type Audience, EXCLUSION_TEXTS } from "../protocol/allow.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { Allow, AllowContext, AnyMachine } from "./definition.ts";
+import type { Allow, AnyMachine } from "./definition.ts";
 import { isThenable } from "./thenable.ts";
 
 type Version = Pick<AnyMachine, "commands" | "queries" | "previous">;
@@ -55,7 +55,7 @@ export function checkUser(
   ctx: object,
 ): void {
   if (subject === undefined) throw new ViewstampError("NotAllowed", EXCLUSION_TEXTS.user);
-  const verdict: unknown = typeof allow !== "function" || allow(state as never, input as never, ctx as AllowContext);
+  const verdict: unknown = typeof allow !== "function" || allow(state as never, input as never, ctx as never);
   if (isThenable(verdict)) throw new TypeError("allow returned a promise, but machines must be synchronous");
   if (verdict !== true) throw new ViewstampError("NotAllowed", REFUSED);
 }

@@ -12,6 +12,8 @@ export interface HandlerRules extends Keeping {
   readonly watchesEveryRow: boolean;
   /** The cluster's values also reach `Temporal.Now`, and a library that has kept `Math.random` or `Date.now`. */
   readonly reachesLibraries: boolean;
+  /** A result of `migrate` that lacks a field of `init` fails the migration. */
+  readonly needsEveryField: boolean;
   /** A failed command leaves a state unchanged that has its own `snapshot` and consists of `VersionedMap`s. */
   readonly undoesMaps: boolean;
   /** Such a state may also have fields that hold a number, a string, a boolean or a bigint. */
@@ -36,6 +38,7 @@ export function rulesAt(level: number): HandlerRules {
     keepsHoles: level >= FEATURE_LEVELS.keptHoles,
     watchesEveryRow: level >= FEATURE_LEVELS.rowTraps,
     reachesLibraries: level >= FEATURE_LEVELS.keptGlobals,
+    needsEveryField: level >= FEATURE_LEVELS.wholeMigrations,
     undoesMaps: level >= FEATURE_LEVELS.undoOfMaps,
     undoesScalars: level >= FEATURE_LEVELS.undoOfScalars,
     undoesPrimitives: level >= FEATURE_LEVELS.undoOfPrimitives,

@@ -15,20 +15,20 @@ export const LINEAGE: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.line
 
 /** Completes a machine that has `previous` and `migrate`. `given` is its definition as written. */
 export function withLineage(machine: AnyMachine, given: object): AnyMachine {
-  const { name, version, previous } = machine;
+  const { name, version, since = version, previous } = machine;
   const source = Reflect.get(given, LINEAGE);
   // Each version has its own copy, so a function that two versions both name is not mistaken for an inherited one.
   const { origin = machine.migrate } = Object(machine.migrate);
-  const marks = { keepsState: isIdentity(machine.migrate), leadsTo: { name, version }, origin };
+  const marks = { keepsState: isIdentity(machine.migrate), leadsTo: { name, version: since }, origin };
   const migrate = Object.assign(machine.migrate!.bind(machine), marks);
   return Object.assign(machine, { migrate, [LINEAGE]: source?.previous === previous ? source : { previous, version } });
 }
 
 /** Why a version that has inherited its `previous` is refused; `undefined` for any other. */
 export function spreadMistake(machine: AnyMachine): string | undefined {
-  const { name, version, previous } = machine;
+  const { name, version, since = version, previous } = machine;
   const source: number = Reflect.get(machine, LINEAGE)?.version ?? version;
-  if (previous === undefined || source >= version) return undefined;
+  if (previous === undefined || source >= since) return undefined;
   return `version ${version} of machine "${name}" spreads version ${source} and inherits its previous, so data of version ${previous.version} would miss a migrate, and data of version ${source} would be refused. Set previous to the version before, or write "previous: undefined, migrate: undefined" to delete the old versions. If you mean to skip a version, write the definition without a spread`;
 }
 
@@ -42,12 +42,12 @@ function hasRun(migrate: unknown, previous: AnyMachine): boolean {
 
 /** The definition is not checked yet, except for `previous`. */
 export function successorOf(previous: AnyMachine, definition: AnyMachine): object {
-  const { version, migrate, client } = definition;
+  const { version, since = version, migrate, client } = definition;
   const isInherited = (from: AnyMachine | undefined): boolean =>
     from !== undefined && (from.client?.lowestVersion === client?.lowestVersion || isInherited(from.previous));
   const step = { ...definition, migrate: migrate === undefined || hasRun(migrate, previous) ? keepState : migrate };
   const lowestVersion: ClientParts["lowestVersion"] = (name, input) =>
-    isUnchanged(step, name) ? versionedInput(previous, name, input) : { version, input };
+    isUnchanged(step, name) ? versionedInput(previous, name, input) : { version: since, input };
   const inheritsLowest = client?.lowestVersion !== undefined && isInherited(previous);
   return inheritsLowest ? { ...step, client: { ...client, lowestVersion } } : step;
 }

@@ -1,6 +1,6 @@
 /**
  * Who may make a call, as far as that does not depend on the state (docs/internals/messages.md#who-may-call). A node
- * decides this before the call reaches the log, which does not record whether a caller was the server.
+ * decides this before the call reaches the log.
  * @module
  */
 
@@ -31,7 +31,7 @@ export function admits(audience: Audience, { isServer, subject }: CallerIdentity
   return audience === "anyone" || (audience === "server" ? isServer : Boolean(subject));
 }
 
-/** Replies are hashed, so the text for `user` is part of the format. */
+/** Replies are hashed, so the texts for `user` and `server` are part of the format. */
 export const EXCLUSION_TEXTS: Readonly<Record<Exclusion["audience"], string>> = {
   user: "only a user may make this call, and the caller has no subject",
   server: "only the server may make this call: it needs every right, and must not have the option subject",

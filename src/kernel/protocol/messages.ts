@@ -5,7 +5,7 @@
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";
 import type { Entry } from "./entry.ts";
-import type { MachineVersion, SupportedVersions } from "./machine.ts";
+import type { EditedVersions, MachineVersion, SupportedVersions } from "./machine.ts";
 import type { HashRun, SeqnoRange, ServedResult } from "./results.ts";
 import type { ClusterId, View, Viewstamp } from "./view.ts";
 
@@ -312,12 +312,16 @@ export interface Results {
   readonly runtime: string;
   /** The sender has diverged and is not repaired yet. */
   readonly differs: boolean;
-  /** The sender asks for a snapshot that covers this log index. */
+  /** A follower asks for a snapshot that covers this log index. An active primary asks for the follower's `results`. */
   readonly needs: number | undefined;
   /** A diverged follower asks for the primary's hashes, to find the entry at fault. Older releases ignore it. */
   readonly asksHashes?: SeqnoRange | undefined;
   /** The active primary's answer: as many of those hashes as it still has. */
   readonly hashes?: HashRun | undefined;
+  /** The sender's definitions with `since`. */
+  readonly edits?: readonly EditedVersions[] | undefined;
+  /** The newest log index at which the sender's hash was the served one. */
+  readonly matched?: number | undefined;
 }
 
 /** The primary asks for a node's wall clock. Needs the feature `calendarTime`. */

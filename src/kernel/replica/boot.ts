@@ -34,7 +34,7 @@ export interface Booted {
 
 interface Booting {
   readonly setup: ReplicaSetup;
-  readonly machine: Pick<ObservedMachine, "supported" | "releasedMachines" | "versions" | "history">;
+  readonly machine: Pick<ObservedMachine, "supported" | "releasedMachines" | "versions" | "edits" | "history">;
   readonly coreFactory: CoreFactory;
 }
 
@@ -48,7 +48,7 @@ export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<B
   if (refusal !== undefined) throw refusal;
   const identity = stored.identity ?? (yield* createIdentity(setup, stored));
   const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
-  const held = refuseHold(setup.options, stored, upgrades, machine.versions);
+  const held = refuseHold(setup.options, stored, upgrades, machine);
   if (held !== undefined) throw held;
   if (history !== undefined) machine.history?.recall(history);
   const isNew = stored.identity === undefined;

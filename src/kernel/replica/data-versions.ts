@@ -7,11 +7,14 @@
 import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
+import type { MachineBuild, MachineVersion, SupportedVersions } from "../protocol/machine.ts";
 import {
   type Build,
   cannotRun,
   canRun,
+  FEATURE_LEVELS,
+  featureLevel,
+  hasFeature,
   newestOfBoth,
   oldestOf,
   SYSTEM_MACHINE,
@@ -51,22 +54,28 @@ export function refuseData(
 
 /**
  * Refuses `upgradeAfterMs` on data from before the switch of `ROLLBACK_FLOOR`. Such data must switch at once, which
- * would end the way back that the option asks for. `restored` are the versions of the snapshot, if there is one.
+ * would end the way back that the option asks for. Likewise refuses an edited definition while the feature level is
+ * held back at which the old code can hand over to it. The machine runs the versions of the snapshot, if there is one.
  */
 export function refuseHold(
   { upgradeAfterMs, floorVersions = [] }: CoreOptions,
   durable: DurableState,
   upgrades: readonly Entry[],
-  restored: readonly MachineVersion[],
+  { versions: restored, edits }: Pick<MachineBuild, "versions" | "edits">,
 ): ViewstampError | undefined {
   // A learner without a snapshot knows only the versions with which its cluster once began.
-  if (!upgradeAfterMs || (durable.snapshot === undefined && !isMember(durable))) return undefined;
+  if (upgradeAfterMs === 0 || (durable.snapshot === undefined && !isMember(durable))) return undefined;
   const { origin = [], promised = [] } = durable.machines ?? {};
   const logged = upgrades.map(({ body }) => decodeUpgrade(body).to);
   const stored = [promised, ...logged].reduce(newestOfBoth, durable.snapshot === undefined ? origin : restored);
+  const edited = edits.find(({ name, version }) => versionOf(stored, name) > 0 && versionOf(stored, name) < version);
+  if (edited !== undefined && !hasFeature(stored, "edits")) {
+    const text = `machine "${edited.name}" has since, which needs feature level ${FEATURE_LEVELS.edits}, but this data is still held at level ${featureLevel(stored)} so that you can roll viewstamp back. No data was changed. To end that time, start with upgradeAfterMs: 0 (--upgrade-after 0); in a cluster, deploy that option with the unedited machine first. Or keep the old definition as previous`;
+    return new ViewstampError("InvalidOptions", text, { data: { option: "upgradeAfterMs" } });
+  }
   const isOld = ({ name, version }: MachineVersion): boolean =>
     versionOf(stored, name) < version && (name === SYSTEM_MACHINE || versionOf(stored, name) > 0);
-  if (!floorVersions.some(isOld)) return undefined;
+  if (!upgradeAfterMs || !floorVersions.some(isOld)) return undefined;
   const release = `viewstamp ${ROLLBACK_FLOOR.name}`;
   const text = `upgradeAfterMs cannot hold this data, which has not switched to the versions of ${release} and must do so at once. Let ${release} switch first; or save a backup, which is then your only way back, and start once without upgradeAfterMs`;
   return new ViewstampError("InvalidOptions", text, { data: { option: "upgradeAfterMs" } });

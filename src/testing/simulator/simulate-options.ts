@@ -4,8 +4,11 @@
  */
 
 import type { MachineClient, MachinesClient } from "../../kernel/client/connect.ts";
+import { isMachine } from "../../kernel/machine/define.ts";
 import type { AnyMachine } from "../../kernel/machine/definition.ts";
 import { replicated } from "../../kernel/machine/replicated.ts";
+import type { SupportedVersions } from "../../kernel/protocol/machine.ts";
+import { cannotRun, canRun, versionsOf } from "../../kernel/protocol/machine-versions.ts";
 import { checkSignal, checkWhole, invalidOption, refuseUnknown } from "../../kernel/protocol/option-checks.ts";
 import { FAULTS, THREE_NODE_FAULTS, UPGRADE_FAULTS } from "./faults/faults.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
@@ -36,6 +39,12 @@ export interface SimulateOptions {
    * Without this option, some seeds also have faults during bootstrap, and an operator who removes and adds nodes.
    */
   readonly faults?: readonly string[];
+  /**
+   * The machine as it was before an edit, or a list of several. Each seed then starts with that code, and deploys the
+   * edited one by restarting the nodes in turn, while the clients call the edited one. The faults follow the deploy.
+   * Default: no such deploy.
+   */
+  readonly from?: AnyMachine | readonly AnyMachine[];
   /** Stops the run after the current seed. `simulate` rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
@@ -120,7 +129,7 @@ export interface Checked {
 }
 
 const OPTION_NAMES = [
-  ...["machine", "machines", "workload", "notes", "check"],
+  ...["machine", "machines", "from", "workload", "notes", "check"],
   ...["seeds", "firstSeed", "nodes", "clients", "rounds", "faults", "signal"],
 ];
 
@@ -152,14 +161,25 @@ export function checked(given: SimulateOptions): Checked {
   if (machines !== undefined && !Array.isArray(machines))
     throw invalidOption("machines", "machines must be an array; use machine for a single one");
   const all = (machine ?? machines) as UserSimulation["machines"];
-  replicated(all);
+  const { supported } = replicated(all);
+  const from = options.from === undefined ? undefined : checkedFrom(options.from, supported);
   if (typeof workload !== "function")
     throw invalidOption("workload", "workload must be a function that runs one round of a client");
   if (check !== undefined && typeof check !== "function") throw invalidOption("check", "check must be a function");
   if (notes !== undefined && typeof notes !== "function")
     throw invalidOption("notes", "notes must be a function that creates the notes for each seed");
   checkSignal(signal);
-  return { seeds, firstSeed, signal, overrides, simulation: { machines: all, workload, notes, check, rounds } };
+  return { seeds, firstSeed, signal, overrides, simulation: { machines: all, from, workload, notes, check, rounds } };
+}
+
+function checkedFrom(given: AnyMachine | readonly AnyMachine[], supported: readonly SupportedVersions[]): AnyMachine[] {
+  const from = [given].flat();
+  if (from.length === 0 || !from.every(isMachine))
+    throw invalidOption("from", "from must be the older definition of the machine, or a list of such definitions");
+  if (!canRun(supported, from)) throw invalidOption("from", cannotRun({ supported }, from, "from has").message);
+  if (from.every(({ name, version }) => version === versionsOf(supported, name).at(-1)))
+    throw invalidOption("from", "from has the same version as the edited machine; raise version, and add since");
+  return from;
 }
 
 /** These faults have no effect on a smaller cluster, or would stop it. */

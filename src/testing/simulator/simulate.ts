@@ -12,7 +12,10 @@ import { CLIENT_SERVICES } from "../../services/app/services.ts";
 import { FAULTS, UPGRADE_FAULTS } from "./faults/faults.ts";
 import { LASTING_FAULTS } from "./faults/lasting.ts";
 import { BOOTSTRAP_FAULTS } from "./faults/timed.ts";
-import { generatePlan, type Plan, type PlanOverrides } from "./plan.ts";
+import { equalStates } from "./oracle/rules/equal-states.ts";
+import { RULES } from "./oracle/rules.ts";
+import { generatePlan, type Plan, type PlanOverrides, withoutOperations } from "./plan.ts";
+import { DEPLOY_STEP_MS } from "./rolling-deploy.ts";
 import {
   checked,
   faultKinds,
@@ -86,7 +89,9 @@ const NEVER_THROWS = "The machine, the workload and the check do not throw.";
  * the process id, the environment, the host name or a cache that is filled once. Use `check` for those. It also misses
  * a clock that the machine's module captured before the run, as in `const { now } = Date`.
  *
- * A machine with `previous` is upgraded in each seed by rolling restarts. If `faults` is given, the upgrade happens
+ * With `from`, each seed deploys an edit. The report's text then says if the edit changes results before the switch.
+ *
+ * Otherwise, a machine with `previous` is upgraded in each seed by rolling restarts. If `faults` is given, the upgrade happens
  * after the faults end. A client may declare any of the versions but always has the calls of the newest. Until the
  * cluster switches, a round may therefore also end with `WrongMachine`, `UnknownCommand` or `InvalidInput`.
  *
@@ -156,8 +161,12 @@ async function runSeed(
   tracing: boolean,
 ): Promise<SeedRun> {
   const random = new Random(seed);
-  const plan = planOf(random, { ...overrides, versions: buildsOf(simulation.machines).length });
-  const pauseMs = random.fork("pauses").pick(PAUSES_MS);
+  const { machines, from, rounds } = simulation;
+  const usual = planOf(random, { ...overrides, versions: buildsOf(machines, from).length });
+  const plan = from === undefined ? usual : withDeploy(usual);
+  // The rounds must outlast a deploy.
+  const pauseMs =
+    from === undefined ? random.fork("pauses").pick(PAUSES_MS) : (3 * (plan.nodes + 1) * DEPLOY_STEP_MS) / rounds;
   const seedParts = new SeedParts({ ...simulation, clients: plan.clients, pauseMs });
   const timeoutMs = random.fork("timeout").pick(TIMEOUTS_MS);
   const removeTraps = setTraps({ nowMs: () => seedParts.now(), random: random.fork("outside") });
@@ -195,6 +204,19 @@ function planOf(random: Random, overrides: PlanOverrides): Plan {
   };
 }
 
+/** All nodes begin with the old build, and only the deploy replaces it. */
+function withDeploy(plan: Plan): Plan {
+  const { lasting, options, newestBuild } = plan;
+  const deployed = { bootstrapFault: undefined, options: { ...options, guardsEdits: true } };
+  return { ...withoutOperations(plan), ...deployed, lasting, newestBuild };
+}
+
+/** Nodes with different code have different states and snapshots. `UserMachines` compares the others. */
+const RULES_OF_DEPLOY = RULES.map((rule) => (rule === equalStates ? { ...rule, watch: () => ({}) } : rule));
+
+const UNBRANCHED =
+  ". The edit changes results before the switch, so if the last node with the old code is killed, the cluster waits for that code. To keep serving, branch on ctx.version";
+
 /** A smaller cluster cannot serve without one of its nodes. */
 const MIN_NODES_FOR_LASTING = 3;
 
@@ -216,6 +238,7 @@ class SeedParts {
       return watchedMachine(node, machines.instanceFor(node, build), machines);
     },
     makeCoreFactory: realCoreFactory,
+    ...(this.#simulation.from && { deploys: true, rules: () => RULES_OF_DEPLOY }),
     connect: (transport, proc, urls) =>
       startCore({
         services: CLIENT_SERVICES,
@@ -232,7 +255,7 @@ class SeedParts {
         violated(rule, text);
       };
       this.now = now;
-      this.#machines = new UserMachines(this.#builds, report);
+      this.#machines = new UserMachines(this.#builds, report, this.#simulation.from !== undefined);
       this.#workload = new UserWorkload(this.#simulation, this.#machines, now, report);
       return this.#workload;
     },
@@ -243,12 +266,13 @@ class SeedParts {
   }
 
   get #builds(): readonly (readonly AnyMachine[])[] {
-    return buildsOf(this.#simulation.machines);
+    return buildsOf(this.#simulation.machines, this.#simulation.from);
   }
 
-  /** Each client process uses the machine versions of a random build. */
+  /** Each client process uses the machine versions of a random build, and in a deploy those of the edited one. */
   #versionsOf(proc: Pick<Environment, "random">): readonly AnyMachine[] {
     const builds = this.#builds;
+    if (this.#simulation.from !== undefined) return builds.at(-1) ?? [];
     const build = builds.length === 1 ? 0 : Math.floor(proc.random() * builds.length);
     return builds[build] ?? [];
   }
@@ -269,9 +293,11 @@ class Tally {
   #steps = 0;
   #calls = 0;
   #simulatedMs = 0;
+  #isUnbranched = false;
 
   take({ steps, calls, simulatedMs, counts }: Outcome): void {
     this.#seeds++;
+    this.#isUnbranched ||= counts.has("path editDiffers");
     this.#steps += steps;
     this.#calls += calls;
     this.#simulatedMs += simulatedMs;
@@ -288,7 +314,7 @@ class Tally {
     const count = Object.values(faults).reduce((sum, one) => sum + one, 0);
     const seconds = Math.round(this.#simulatedMs / 1000);
     const text = `${this.#seeds} seeds passed: ${this.#calls} calls, ${count} faults, ${seconds} simulated seconds`;
-    return { ok: true, text, ...numbers, faults };
+    return { ok: true, text: this.#isUnbranched ? text + UNBRANCHED : text, ...numbers, faults };
   }
 }
 

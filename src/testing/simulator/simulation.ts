@@ -11,6 +11,7 @@ import { MembershipOperator } from "./membership-operator.ts";
 import type { Violation } from "./oracle/oracle.ts";
 import { grown, type Sizes, sizesOf } from "./oracle/rules/liveness.ts";
 import type { Plan } from "./plan.ts";
+import { deployInTurn } from "./rolling-deploy.ts";
 import { changesOf } from "./view-changes.ts";
 import { type ClusterParts, SimCluster, stackOf } from "./world/cluster.ts";
 import type { Scheduled } from "./world/event-queue.ts";
@@ -33,6 +34,8 @@ export interface Operator {
 
 export interface Parts extends ClusterParts {
   readonly operators?: (cluster: SimCluster) => readonly Operator[];
+  /** Whether the newest build is deployed in an orderly way, before any fault. */
+  readonly deploys?: boolean;
 }
 
 export interface Outcome {
@@ -115,10 +118,12 @@ class Run {
   #repair: (() => void) | undefined;
   readonly #operators: readonly Operator[];
   readonly #membership: MembershipOperator | undefined;
+  readonly #deploys: boolean;
 
   constructor(cluster: SimCluster, plan: Plan, parts: Parts) {
     this.#cluster = cluster;
     this.#plan = plan;
+    this.#deploys = parts.deploys === true;
     this.#operators = parts.operators?.(cluster) ?? [];
     if (plan.changes > 0 || plan.isLastAdded) this.#membership = this.#makeMembershipOperator();
     this.#random = cluster.world.random.fork("lasting");
@@ -161,6 +166,8 @@ class Run {
     this.#injectBootstrapFault();
     for (const node of nodes) world.after(random.between(0, startMs), () => node.start());
     for (const client of clients) world.after(random.between(0, startMs), () => client.start());
+    const failure = this.#deploys ? await deployInTurn(this.#cluster, this.#until.bind(this)) : undefined;
+    if (failure !== undefined) return this.#stuck(`in the deploy, ${failure}: ${this.#cluster.views()}`);
     for (const operator of this.#operators) operator.start();
     this.#membership?.begin(this.#plan.changes, startMs, faultPhaseMs);
     const injector = new FaultInjector(ctx, random, faults, faultEveryMs);

@@ -13,14 +13,21 @@ import { closeAll, newDirectory, opened } from "./support.ts";
 
 const manual = readFileSync(join(root, "docs/operations/upgrading.md"), "utf8");
 
-function printedUnder(heading) {
-  const [{ code }] = samplesIn("upgrading.md", manual.slice(manual.indexOf(`### ${heading}`)));
+function printedUnder(heading, previous = undefined) {
+  const [{ code }] = samplesIn("upgrading.md", manual.slice(manual.indexOf(`## ${heading}`)));
   const body = code.replace(/^import .*|^export /gm, "");
-  return new Function("v", "command", "defineMachine", `${body}; return counter`)(v, command, defineMachine);
+  return new Function("v", "command", "defineMachine", "previous", `${body}; return counter`)(
+    v,
+    command,
+    defineMachine,
+    previous,
+  );
 }
 
-const v2 = printedUnder("Fix one command");
-const v1 = v2.previous;
+const add = command(v.number(), (state: { count: number }, by) => (state.count += by));
+const v1 = defineMachine({ name: "counter", version: 1, init: () => ({ count: 0 }), commands: { add } });
+const lowestVersion = (_name, input) => ({ version: 1, input });
+const v2 = defineMachine({ ...v1, version: 2, previous: v1, client: { lowestVersion } });
 const toCents = ({ count }) => ({ count: 100 * count });
 const inCents = defineMachine({ ...v1, version: 2, previous: v1, migrate: toCents });
 
@@ -41,10 +48,18 @@ async function fiveEuros() {
 
 test.after.each(closeAll);
 
+test("the manual's edit and its conversion both keep the data", async () => {
+  const data = await fiveEuros();
+  const edited = printedUnder("Your machine");
+  assert.equal(await run(data, edited), { count: 5, warnings: [], notes: [] });
+  await using app = await opened({ data, machines: [printedUnder("Convert the state", edited)] });
+  assert.is(await app.machines.counter.addCents(1), 501);
+});
+
 test("the manual's recipes for deleting versions refuse older data, and keep newer data as it is", async () => {
-  const [, fields] = /Put `(.*?)` after the spread/.exec(manual);
+  const [, fields] = /put `(.*?)` after the spread/.exec(manual);
   const spread = defineMachine({ ...v2, ...new Function(`return { ${fields} }`)() });
-  for (const alone of [printedUnder("Delete old versions"), spread]) {
+  for (const alone of [defineMachine({ ...v1, version: 2 }), spread]) {
     const data = await fiveEuros();
     assert.is((await rejection(run(data, alone))).code, "WrongMachine");
     await run(data, v2);

@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, Table } from "../../../mod.ts";
 import { MachineChecks } from "../../../src/kernel/replica/checks/machine-checks.ts";
-import { drain, Host, throwsCode } from "./support.ts";
+import { drain, Host, hostAt, throwsCode } from "./support.ts";
 
 const init = () => ({ rows: new Table([0, 1, 2].map((key) => [key, { list: [] }])), log: new Table() });
 const box = (handler, more = {}) =>
@@ -37,16 +37,29 @@ test("a restore names the fields that the stored state lacks, and does not add t
   }
 });
 
-test("the dry run of migrate already names a forgotten field", () => {
+test("a result of migrate that lacks a field fails the dry run, and the switch from feature level 9", () => {
+  const previous = box(() => {});
+  const switches = (level, more) => {
+    const host = hostAt(
+      box(() => {}, { version: 2, previous, init: withCounters, ...more }),
+      level,
+    );
+    const at = (version) => [
+      { name: "box", version },
+      { name: "~system", version: level },
+    ];
+    host.machine.begin(at(1));
+    const steps = host.machine.dryRunMigration();
+    let step = steps.next();
+    while (!step.done) step = steps.next();
+    return [step.value, host.machine.upgrade(at(2)), host.faults[0]?.error.message];
+  };
   const migrate = (old) => ({ ...old, held: 0 });
-  const { host, warnings } = checked(
-    box(() => {}, { version: 2, previous: box(() => {}), init: withCounters, migrate }),
-  );
-  host.machine.begin([{ name: "box", version: 1 }]);
-  drain(host.machine.dryRunMigration());
-  assert.match(warnings.join("\n"), /"sold", which the result of migrate lacks/);
-  assert.ok(host.machine.upgrade([{ name: "box", version: 2 }]));
-  assert.is(warnings.length, 1);
+  const text = 'migrate of version 2 must return the field "sold", as its init does';
+  assert.equal(switches(9, { migrate }), [false, false, text]);
+  assert.equal(switches(8, { migrate }), [false, true, text]);
+  assert.equal(switches(9, { migrate, checks: { fields: false } }), [true, true, undefined]);
+  assert.equal(switches(9, { migrate: (old) => ({ ...migrate(old), sold: 0 }) }), [true, true, undefined]);
 });
 
 test("the error for a returned iterator says to spread it", () => {

@@ -4,6 +4,7 @@
  */
 
 import { listTables, readRows } from "../../../kernel/client/admin/tables.ts";
+import { definitionsOf } from "../../../kernel/machine/chain.ts";
 import type { AnyMachine } from "../../../kernel/machine/definition.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { Calls, MachineRow } from "./api.ts";
@@ -44,5 +45,7 @@ export async function listRows(caller: Caller, search: Calls["rows"][0]): Promis
 }
 
 function definitionOf(machine: AnyMachine | undefined, version: number): AnyMachine | undefined {
-  return machine === undefined || machine.version === version ? machine : definitionOf(machine.previous, version);
+  return (
+    machine && definitionsOf(machine).find((one) => (one.since ?? one.version) <= version && version <= one.version)
+  );
 }

@@ -20,11 +20,12 @@ export interface Greeting {
   readonly relay?: boolean;
   /** As in `Hello`. */
   readonly urgent?: boolean;
+  readonly edited?: Hello["edited"];
   readonly deadline?: Hello["deadline"];
 }
 
 export function clientHello(greeting: Greeting): Hello {
-  const { credential, machines = [], namesSystem, clusterId, relay, urgent, deadline } = greeting;
+  const { credential, machines = [], namesSystem, clusterId, relay, urgent, edited, deadline } = greeting;
   const named = [...withoutSystem(machines), ...(namesSystem ? [{ name: SYSTEM_MACHINE, version: 1 }] : [])];
   return {
     protocol: { least: PROTOCOL_OLDEST, newest: PROTOCOL_NEWEST },
@@ -36,6 +37,7 @@ export function clientHello(greeting: Greeting): Hello {
     authentication: credential === undefined ? undefined : new TextEncoder().encode(firstCredential(credential)),
     ...(relay ? { relay } : {}),
     ...(urgent ? { urgent } : {}),
+    ...(edited?.length ? { edited } : {}),
     ...(deadline && { deadline }),
   };
 }

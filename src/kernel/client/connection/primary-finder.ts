@@ -8,7 +8,7 @@ import { FIND_THE_DATA } from "../../protocol/advice.ts";
 import type { ClusterInfo, ServerMessage } from "../../protocol/client-messages.ts";
 import type { Environment, Timer } from "../../protocol/environment.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
-import type { Welcome } from "../../protocol/hello.ts";
+import type { Hello, Welcome } from "../../protocol/hello.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { type ClusterId, sameIdentity } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
@@ -52,6 +52,8 @@ export interface PrimaryFinderOptions {
   readonly addresses: Addresses;
   readonly authentication: Authentication;
   readonly machines: NonNullable<ClientOptions["requiredMachines"]>;
+  /** As in `Hello`. */
+  readonly edited?: Hello["edited"];
   readonly silence: SilenceLimit;
   /** The cluster of this process's node. */
   readonly clusterId?: ClusterId | undefined;
@@ -385,9 +387,9 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   #connect(url: string, relay = false, dialTimeoutMs?: number): ClientLink {
-    const { authentication, environment, machines, silence, transport } = this.#options;
+    const { authentication, environment, machines, edited, silence, transport } = this.#options;
     const named = typeof machines === "function" ? machines() : { machines };
-    const greeting = { credential: authentication.credential, ...named, clusterId: this.#cluster.id, relay };
+    const greeting = { credential: authentication.credential, ...named, edited, clusterId: this.#cluster.id, relay };
     const limits = { dialTimeoutMs, helloMs: dialTimeoutMs ?? HELLO_MS, silenceMs: silence.ms };
     return new ClientLink(transport, environment, { url, greeting, ...limits }, this);
   }

@@ -12,7 +12,7 @@ import { runReadingHook } from "./steps.ts";
 export function gaugesOf(machine: MachineInstance, now: number, calendarOffset: number | undefined): readonly Gauge[] {
   const { parts, faults } = machine;
   const date = machine.lacksDate(calendarOffset) ? undefined : machine.dateAt({ now, calendarOffset });
-  const ctx = queryContext(now, undefined, undefined, date);
+  const ctx = { ...queryContext(now, undefined, undefined, date), version: parts.version };
   const named = (state: object): Gauge[] | undefined =>
     parts.gauges?.(state, ctx).map(({ name, value, limit }) => {
       const isValid = /^[\w.]{1,64}$/.test(name) && [value, limit ?? 0].every((n) => Number.isFinite(n) && n >= 0);

@@ -5,6 +5,7 @@
 import type { EntryContext } from "../../protocol/machine.ts";
 import { sizeText } from "../../protocol/memory-uses.ts";
 import { ORIGIN } from "../../protocol/view.ts";
+import { standsIn } from "../chain.ts";
 import { type HandlerRules, newestRules } from "../handler-rules.ts";
 import { asIndexing } from "../handler-run.ts";
 import type { Stepper } from "../index-drafts.ts";
@@ -204,8 +205,13 @@ function migrate(
 ): object | undefined {
   return machine.faults.guard("migrate", undefined, () => {
     let state = from();
-    for (const next of machine.chain)
-      if (next.version > machine.version && next.version <= version) state = migratedState(next, state, how);
+    for (const next of machine.chain) {
+      const isLast = next.version === version;
+      // The later versions of a definition with `since` all do the same.
+      const changesState = isLast || next.migrate !== undefined || !standsIn(next);
+      if (next.version > machine.version && next.version <= version && changesState)
+        state = migratedState(next, state, how, isLast);
+    }
     return state;
   });
 }

@@ -224,6 +224,8 @@ export const peerCodecs: CodecTable<PeerMessage> = {
       needs: v.undefinedable(count),
       asksHashes: v.optional(v.object({ from: count, through: count })),
       hashes: v.optional(v.object({ from: count, hashes: v.array(count) })),
+      edits: v.optional(v.array(v.object({ name: v.string(), since: count, version: count }))),
+      matched: v.optional(count),
     }),
   ),
 };

@@ -60,16 +60,13 @@ export class MachineChecks {
     );
   }
 
-  /** A missing table is an error, which the runner reports. */
-  #checkFields({ name, version, init }: Parts, state: object, origin: "migrate" | "restore"): void {
+  /** For an `init` that was edited without a new version. A missing table is an error, which the runner reports. */
+  #checkFields({ name, version, since = version, init }: Parts, state: object): void {
     const subject = `version ${version} of machine "${name}"`;
     const missing = plainFieldsOf(init).filter((field) => !(field in state));
     if (missing.length === 0) return;
     const text = `init of ${subject} has ${missing.map((field) => JSON.stringify(field)).join(", ")}, which`;
-    const rest =
-      origin === "migrate"
-        ? "the result of migrate lacks, so handlers read undefined: return every field from migrate"
-        : "the stored state lacks, so handlers read undefined: add each new field in migrate of a new version";
+    const rest = `the stored state lacks, so handlers read undefined: write version: ${version + 1} and since: ${since}`;
     this.#report("fields", subject, `${text} ${rest}`);
   }
 

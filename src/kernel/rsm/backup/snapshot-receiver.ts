@@ -85,6 +85,8 @@ export class SnapshotReceiver {
     // The snapshot for a repair was taken on request. A new primary has no snapshot that recent, and must be asked for
     // one.
     if (view.primary !== this.#primary && this.#receiving?.isRepair === true) this.giveUp();
+    // The new primary may have this node's code, so that one more repair lasts.
+    if (view.primary !== this.#primary && this.#node.results.isOfEdit) this.#nextRepairAt = Number.NEGATIVE_INFINITY;
     this.#vid = view.vid;
     this.#primary = view.primary;
     this.#promisedSeqno = promisedSeqno;

@@ -9,7 +9,7 @@
  * @module
  */
 import { assert } from "../../protocol/errors.ts";
-import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
+import type { EditedVersions, MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
 import type { Identity, View } from "../../protocol/view.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import type { Uses } from "../components.ts";
@@ -58,6 +58,10 @@ export class Progress {
   acked = -1;
   /** Whether the follower's last `results` message reported a divergence; `undefined` before the first. */
   isDiverged: boolean | undefined;
+  /** From that message too: its definitions with `since`, and the newest results that it has heard and has matched. */
+  edits: readonly EditedVersions[] = [];
+  heardThrough = -1;
+  matchedThrough = -1;
   commitSent = 0;
   heartbeatAt: number = Number.NEGATIVE_INFINITY;
   /**

@@ -50,6 +50,15 @@ export class Repairs {
     }
   }
 
+  /** Repairs a follower without its request, which may be backing off. Returns whether chunks are moving. */
+  urge(follower: Progress, needs: number, now: number): boolean {
+    const { snapshots, options } = this.#node;
+    const { transfer } = this.#repairOf(follower);
+    const isCurrent = (snapshots.newest?.at.seqno ?? -1) >= needs;
+    if (!isCurrent || !transfer.isAlive(now)) this.onAsked(follower, needs, now);
+    return now - transfer.advancedAt < options.suspectMs;
+  }
+
   onWant(follower: Progress, want: SnapshotWant, now: number): void {
     this.#repairOf(follower).transfer.onWant(want, now);
   }

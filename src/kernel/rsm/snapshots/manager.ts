@@ -93,10 +93,12 @@ export class SnapshotManager {
     if (policy.isSaving) return;
     if (this.#isEarlyDue(at.seqno, now)) return this.#saveEarly();
     if (!this.guardsEdits || state.appliedSeqno < log.commit) return;
+    // The hash covers the result of `init`, so a replay from the start would differ after any edit that adds a field.
+    if (this.#newest === undefined && this.#savedForEdits === 0 && state.appliedSeqno > 0)
+      return this.saveForEdits("optional");
     // An early snapshot may leave its commands in the log, so it cannot stand in for the save at a pause.
     const covered = this.#need === "early" || this.#need === "earlyKeepingLog" ? log.base : at;
-    // The first entry stands for `init`, which may be edited too.
-    const lastCommand = state.machine.lastUserCommand || Math.min(state.appliedSeqno, 1);
+    const lastCommand = state.machine.lastUserCommand ?? 0;
     const haveWritesPaused = this.#writePauses?.take(state.lastUserWrite, covered.seqno, now) === true;
     if (this.#pauses.take(lastCommand, covered.seqno, now) || haveWritesPaused) this.saveForEdits("optional");
   }

@@ -161,7 +161,10 @@ export class UpgradeHold implements HeldVersions {
     const { upgradeAfterMs } = this.#node.options;
     // An absent node may have begun its wait just before it left, or may be about to return with the new build.
     const earliest = this.#firstStarts.get(ABSENCE) ?? Number.NEGATIVE_INFINITY;
-    const permitted = upgradeAfterMs === undefined ? newestOfBoth(this.#floor, this.#binding) : this.#binding;
+    const binding = this.#binding;
+    // An edited definition only stands in for the old code, so it must not go on doing that.
+    const edited = this.#node.state.machine.edits.filter(({ name }) => versionOf(binding, name) > 0).toReversed();
+    const permitted = [edited, upgradeAfterMs === undefined ? this.#floor : []].reduce(newestOfBoth, binding);
     const limits = this.#newest.flatMap(({ name, version: newest }) => {
       const isBuiltIn = this.#isBuiltIn(name);
       const since = this.#firstStarts.get(isBuiltIn ? this.#releaseKey : this.#buildKey) ?? at;

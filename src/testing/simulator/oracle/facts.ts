@@ -17,7 +17,7 @@ import type { ObservedCore, Position, Proposal } from "./observed.ts";
 import type { Replay } from "./replay.ts";
 
 /** The cluster's options that the rules depend on. */
-export type ViewOptions = Pick<CoreOptions, "minCopies" | "keepsMajority" | "forgetAfterMs">;
+export type ViewOptions = Pick<CoreOptions, "minCopies" | "keepsMajority" | "forgetAfterMs" | "guardsEdits">;
 
 /** One data directory: what was written to it, and how much of that is durable. */
 export class DataFacts {

@@ -3,7 +3,7 @@
  * @module
  */
 
-import { chainOf } from "../../../kernel/machine/chain.ts";
+import { definitionsOf } from "../../../kernel/machine/chain.ts";
 import type { AnyMachine } from "../../../kernel/machine/definition.ts";
 import { kv } from "../../../services/kv/machine.ts";
 import { locks } from "../../../services/locks/machine/machine.ts";
@@ -14,13 +14,14 @@ import { locks } from "../../../services/locks/machine/machine.ts";
  */
 const BUILT_IN: readonly AnyMachine[] = [kv, locks];
 
-/** Oldest build first. The last has the machines as they were given. */
-export function buildsOf(machines: AnyMachine | readonly AnyMachine[]): readonly (readonly AnyMachine[])[] {
-  const chains = [machines]
-    .flat()
-    .map((machine) =>
-      BUILT_IN.includes(machine) ? [machine] : (chainOf(machine) as unknown as readonly AnyMachine[]),
-    );
+/** Oldest build first. The last has the machines as they were given, and those of `from` replace them in the first. */
+export function buildsOf(
+  machines: AnyMachine | readonly AnyMachine[],
+  from: readonly AnyMachine[] | undefined,
+): readonly (readonly AnyMachine[])[] {
+  const all = [machines].flat();
+  if (from !== undefined) return [all.map((one) => from.find(({ name }) => name === one.name) ?? one), all];
+  const chains = all.map((machine) => (BUILT_IN.includes(machine) ? [machine] : definitionsOf(machine)));
   const length = Math.max(...chains.map((chain) => chain.length));
   return Array.from({ length }, (_, build) =>
     chains.map((chain) => chain[Math.max(0, build - (length - chain.length))] as AnyMachine),

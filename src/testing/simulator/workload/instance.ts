@@ -11,6 +11,7 @@ import { Combination } from "../../../kernel/machine/replicated.ts";
 import { rowsOf } from "../../../kernel/machine/table.ts";
 import { hasTables } from "../../../kernel/machine/table-state.ts";
 import { encodeValue } from "../../../kernel/protocol/codec/values.ts";
+import { standingIn } from "../../../kernel/protocol/machine-versions.ts";
 import { withSystem } from "../../../services/gateway/assembly.ts";
 
 export class Instance {
@@ -20,6 +21,11 @@ export class Instance {
   constructor(definitions: readonly AnyMachine[], trace: (fault: MachineFault) => void) {
     this.#definitions = definitions;
     this.machine = new Combination(checkMachines(withSystem(definitions)), { trace });
+  }
+
+  /** Whether an edited definition runs an older version, and so may give other results than the old code. */
+  get standsIn(): boolean {
+    return standingIn(this.machine.edits, this.machine.versions).length > 0;
   }
 
   get states(): ReadonlyMap<string, object> {

@@ -7,8 +7,8 @@ import type { AnyMachine } from "../../../kernel/machine/definition.ts";
 import type { MachineFault } from "../../../kernel/machine/parts.ts";
 import { decodeNotice, decodeReply } from "../../../kernel/protocol/calls.ts";
 import { decodeValue } from "../../../kernel/protocol/codec/values.ts";
-import type { Applied, ReplicatedMachine } from "../../../kernel/protocol/machine.ts";
-import { isOlder, versionsText } from "../../../kernel/protocol/machine-versions.ts";
+import type { Applied, MachineVersion, ReplicatedMachine } from "../../../kernel/protocol/machine.ts";
+import { isOlder, versionOf, versionsText } from "../../../kernel/protocol/machine-versions.ts";
 import type { NodeId } from "../../../kernel/protocol/view.ts";
 import { differenceOf, shown } from "./difference.ts";
 import { Instance } from "./instance.ts";
@@ -73,7 +73,9 @@ export class UserMachines {
   readonly #first: Map<string, object> = new Map();
   /** The result of each query on an empty state. */
   readonly #emptyStateResults: Map<string, Uint8Array> = new Map();
-  readonly #replay: Instance;
+  /** The build of the reference copies. In a deploy it is the old one until the switch. */
+  #reference: readonly AnyMachine[];
+  #replay: Instance;
   #restored: Instance;
   /** Whether the versions that the log starts with are known. */
   #hasBegun = false;
@@ -84,8 +86,9 @@ export class UserMachines {
   #last: LogStep | undefined;
   #encodedBytes = 0;
 
-  constructor(builds: readonly (readonly AnyMachine[])[], report: ReportViolation) {
+  constructor(builds: readonly (readonly AnyMachine[])[], report: ReportViolation, deploys: boolean = false) {
     this.#builds = builds;
+    this.#reference = builds.at(deploys ? 0 : -1) ?? [];
     this.#report = report;
     this.#replay = this.#instance();
     this.#restored = this.#instance();
@@ -129,6 +132,7 @@ export class UserMachines {
 
   /** A replica has executed a step. The first replica to do so makes the reference copies execute it too. */
   took(node: NodeId, step: LogStep, result: StepResult): void {
+    if (this.#replicas.get(node)?.standsIn === true) return;
     const before = this.#results.get(step.key);
     if (before !== undefined) return this.#compareResults(step, node, result, before);
     this.#steps++;
@@ -145,6 +149,21 @@ export class UserMachines {
       expected,
     );
   }
+
+  /** A replica has executed an upgrade. After that of a deploy, the reference copies go on from the replica's state. */
+  upgraded(node: NodeId, step: LogStep, result: StepResult): void {
+    const { machine } = this.#replicas.get(node)!;
+    if (this.#reference === this.#newest || !isOlder(this.#reference, machine.versions.filter(this.#isDeployed)))
+      return this.took(node, step, result);
+    this.#reference = this.#newest;
+    this.#begun = undefined;
+    this.#results.set(step.key, result);
+    const copy = (): Instance | undefined => this.#restoredFrom(() => this.#allOf(machine.snapshot()));
+    this.#replay = copy() ?? this.#replay;
+    this.#restored = copy() ?? this.#restored;
+  }
+
+  readonly #isDeployed = ({ name }: MachineVersion): boolean => versionOf(this.#newest, name) > 0;
 
   /** Whether the budget for encoding states allows another check. */
   get mayEncode(): boolean {
@@ -311,7 +330,7 @@ export class UserMachines {
     return this.#builds.at(-1) ?? [];
   }
 
-  #instance(definitions: readonly AnyMachine[] = this.#newest): Instance {
+  #instance(definitions: readonly AnyMachine[] = this.#reference): Instance {
     const trace = ({ machine, where, error }: MachineFault): void =>
       this.#report(0, `machine "${machine}" threw in ${where}: ${String(error)}`, error);
     const instance = this.run(beginning, () => new Instance(definitions, trace));

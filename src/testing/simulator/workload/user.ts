@@ -45,6 +45,8 @@ export interface SimulatedRound<Client, Notes = undefined> {
 /** The parts of a user's simulation, without their types. */
 export interface UserSimulation {
   readonly machines: AnyMachine | readonly AnyMachine[];
+  /** The older definitions that the run begins with, if it deploys. */
+  readonly from: readonly AnyMachine[] | undefined;
   readonly workload: (round: SimulatedRound<unknown, unknown>) => unknown;
   readonly notes: (() => unknown) | undefined;
   readonly check: ((end: UserEnd) => unknown) | undefined;

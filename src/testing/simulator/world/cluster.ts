@@ -22,6 +22,7 @@ import { DRIVER_LIMITS, type DriverLimits, type MakeCoreFactory } from "../../..
 import type { FaultContext } from "../faults/fault.ts";
 import { Triggers } from "../faults/triggers.ts";
 import { identityKey } from "../oracle/disk-model.ts";
+import type { ObservedCore } from "../oracle/observed.ts";
 import { Oracle, type Violation } from "../oracle/oracle.ts";
 import type { Rule } from "../oracle/rule.ts";
 import type { Violated, Workload } from "../workload/contract.ts";
@@ -243,11 +244,13 @@ export class SimCluster {
         core.view.members.length !== this.nodes.length
       )
         return false;
-      const isUpgraded = core.state.machine.supported.every(
-        ({ versions }, at) => core.state.machine.versions[at]?.version === versions.at(-1),
-      );
-      return isUpgraded && core.applied === committedThrough && core.commit === core.applied;
+      return runsNewest(core) && core.applied === committedThrough && core.commit === core.applied;
     });
+  }
+
+  /** Every node runs the newest versions of its build. */
+  get isUpgraded(): boolean {
+    return this.nodes.every(({ core }) => core !== undefined && core.applied > 0 && runsNewest(core));
   }
 
   /** Every node has a connection to each of the others. */
@@ -440,6 +443,10 @@ export class SimCluster {
     }
     return hasJoined;
   }
+}
+
+function runsNewest({ state: { machine } }: ObservedCore): boolean {
+  return machine.supported.every(({ versions }, at) => machine.versions[at]?.version === versions.at(-1));
 }
 
 /** How many snapshot chunks a primary sends before the learner must ask for more. */

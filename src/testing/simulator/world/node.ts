@@ -77,6 +77,8 @@ export class SimNode {
   #flippedBits = 0;
   /** The current process has been asked to stop, which may take a while. */
   isStopping = false;
+  /** Set while an edit is deployed, in which nodes with different code may rightly diverge. */
+  runsEdits = false;
   /** While this is set, the node computes wrong replies and calls this for each. */
   miscomputes: (() => void) | undefined;
 
@@ -238,6 +240,7 @@ export class SimNode {
               trace.log(this.id, event.type === "message" ? describeReceived(event) : `takes ${describe(event)}`);
             if (event.type === "snapshotInstalled" && effects.some(isInstalled) && observedCore.isDiverged !== true)
               oracle.facts.node(this.id).hasMiscomputed = false;
+            if (this.runsEdits) oracle.facts.node(this.id).hasMiscomputed = true;
             oracle.leadMs = this.host.untilLocal(lastStepEnded);
             oracle.stepped(this.id, observedCore, event, effects);
             oracle.leadMs = 0;
@@ -259,6 +262,7 @@ export class SimNode {
 
   #tookPath(proc: SimProcess, name: string): void {
     const { world } = this.host;
+    if (this.runsEdits) return;
     const isAlarm = name === "divergedLive" || name === "divergedInReplay";
     if (isAlarm && !this.#setup.oracle.facts.node(this.id).hasMiscomputed)
       world.after(0, () => this.#setup.broken(this, "Diverged", "its results differ from those that were served"));

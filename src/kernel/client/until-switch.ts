@@ -1,0 +1,47 @@
+/**
+ * Repeats a call of an edited definition that the old code cannot execute. Each try is a call of its own, so the
+ * client's later commands go ahead meanwhile.
+ * @module
+ */
+import type { Environment } from "../protocol/environment.ts";
+import { hasCode } from "../protocol/errors.ts";
+import { backoffMs } from "../util/backoff.ts";
+import { sleep } from "./aborts.ts";
+import type { CallOptions, LiveSession } from "./contract.ts";
+
+export type Send = (limits: CallOptions, fail: (error: unknown) => void) => void;
+
+interface Client {
+  readonly environment: Environment;
+  readonly timeoutMs: number;
+  peekSession(): LiveSession | undefined;
+}
+
+const FIRST_WAIT_MS = 50;
+/** Each try of a command takes a log entry. */
+const MAX_WAIT_MS = 500;
+
+export function sendUntilSwitch(
+  client: Client,
+  options: CallOptions,
+  reject: (error: unknown) => void,
+  send: Send,
+): void {
+  const { environment } = client;
+  const { signal, timeoutMs = client.timeoutMs } = options;
+  const endsAt = environment.now() + timeoutMs;
+  let tries = 0;
+  const fail = (error: unknown): void => {
+    const waitMs = backoffMs(FIRST_WAIT_MS, tries++, { maxMs: MAX_WAIT_MS });
+    const leftMs = endsAt - environment.now() - waitMs;
+    // A try without time for its answer would turn the refusal into a timeout with an unknown outcome.
+    if (!hasCode(error, "WrongMachine") || leftMs < waitMs) return reject(error);
+    const session = client.peekSession()?.id;
+    void sleep(environment, waitMs, signal).then(() => {
+      // The call may rely on what the session held.
+      if (session !== undefined && session !== client.peekSession()?.id) reject(error);
+      else send({ ...options, timeoutMs: leftMs }, fail);
+    });
+  };
+  send(options, fail);
+}

@@ -1,0 +1,142 @@
+/**
+ * What the primary does while it or a member stands in, that is, runs a version with the definition of a later one
+ * (docs/internals/machines.md#editing-in-place). Such a node may compute other results than the old code.
+ *
+ * Invariant: every member with other code has heard the primary's result before a client sees it. So a successor that
+ * computes another result knows that it has diverged.
+ * @module
+ */
+import { standingIn } from "../../protocol/machine-versions.ts";
+import type { Uses } from "../components.ts";
+import { HeldAnswers } from "./held-answers.ts";
+import type { LedView } from "./led-view.ts";
+import type { Progress } from "./progress.ts";
+import type { Repairs } from "./repairs.ts";
+
+type Dependencies = Uses<"log" | "state" | "results" | "snapshots">;
+
+/** Whether a backup has the served state, is getting it, or has yet to answer. */
+export type Handing = "done" | "moving" | "waiting";
+
+const NONE: readonly never[] = [];
+
+export class Deploy {
+  readonly #node: Dependencies;
+  readonly #led: LedView;
+  readonly #repairs: Repairs;
+  readonly #answers: HeldAnswers;
+  #edited: readonly string[] = NONE;
+  #isStopping = false;
+  #asked = { seqno: -1, at: Number.NEGATIVE_INFINITY };
+  /** While the state is handed over: the machines that no entry after `seqno` may change. */
+  #pause: { readonly seqno: number; readonly machines: readonly string[] } | undefined;
+
+  constructor(node: Dependencies, led: LedView, repairs: Repairs) {
+    this.#node = node;
+    this.#led = led;
+    this.#repairs = repairs;
+    this.#answers = new HeldAnswers(node);
+  }
+
+  get paused(): readonly string[] {
+    return this.#pause?.machines ?? NONE;
+  }
+
+  /** The machines for which this node or a follower stands in. */
+  get edited(): readonly string[] {
+    return this.#edited;
+  }
+
+  /** Call when the running versions or a follower's build may have changed. */
+  review(): void {
+    const theirs = this.#led.followers.values().flatMap((follower) => this.#standingIn(follower));
+    this.#edited = [...new Set([...this.#node.state.standingIn, ...theirs])];
+    this.#gate();
+  }
+
+  /** A member that should lead instead, because it has the code that was written for the running versions. */
+  get olderBuild(): Progress | undefined {
+    return this.#older.find(({ isDiverged }) => isDiverged === false);
+  }
+
+  /** Tells the members with other code the newest result. */
+  announce(now: number): void {
+    const { state, results, options } = this.#node;
+    if (!this.#led.isActive || this.#edited.length === 0) return;
+    results.serve(this.#led.view.vid);
+    const seqno = state.appliedSeqno;
+    if (seqno === this.#asked.seqno && now - this.#asked.at < options.heartbeatMs / 5) return;
+    this.#asked = { seqno, at: now };
+    for (const { peer, heardThrough } of this.#others)
+      if (heardThrough < seqno || this.#pause !== undefined)
+        this.#led.send(peer.id, results.message(this.#led.view.vid, seqno));
+  }
+
+  /** Before this primary stops, a member must have the served state, or code that computes it. */
+  beforeStop(now: number): Handing {
+    this.#isStopping = true;
+    const members = this.#available;
+    const hasHeir = members.some((one) => !one.isDiverged && !this.#mayDiffer(one));
+    if (hasHeir || this.#node.results.isDiverged || !members.some((one) => this.#mayDiffer(one))) return "done";
+    return this.#handTo(members, now);
+  }
+
+  /**
+   * Pauses the edited machines until one of these members has confirmed its results. A member that differs gets a
+   * snapshot. The other machines keep serving, so a large state costs no session and no lock.
+   */
+  #handTo(members: readonly Progress[], now: number): Handing {
+    const { log, snapshots } = this.#node;
+    if (!this.#led.isActive) return "waiting";
+    const { seqno } = (this.#pause ??= { seqno: log.end, machines: this.edited });
+    if (members.some((one) => this.#hasConfirmed(one))) return "done";
+    const isSending = members.map((one) => one.isDiverged === true && this.#repairs.urge(one, seqno, now));
+    return snapshots.policy.isSaving || isSending.includes(true) ? "moving" : "waiting";
+  }
+
+  /** An active primary that stands in leads only until a member with the old code has its results. */
+  successor(now: number): Progress | undefined {
+    if (this.#isStopping) return undefined;
+    const older = this.#older;
+    if (older.length === 0) this.#pause = undefined;
+    else if (this.#handTo(older, now) === "done") return older.find((one) => this.#hasConfirmed(one));
+    return undefined;
+  }
+
+  end(): void {
+    this.#answers.refuseAll();
+  }
+
+  #gate(): void {
+    if (this.#led.isActive) this.#answers.heardThrough(Math.min(...this.#others.map((one) => one.heardThrough)));
+  }
+
+  /** The members whose code may compute other results than this node's. */
+  get #others(): Progress[] {
+    return [...this.#led.followers.values()].filter((one) => !one.isLearner && this.#mayDiffer(one));
+  }
+
+  get #older(): readonly Progress[] {
+    if (this.#node.state.standingIn.length === 0) return NONE;
+    return this.#available.filter((one) => this.#standingIn(one).length === 0);
+  }
+
+  get #available(): Progress[] {
+    const { suspicions } = this.#node.config;
+    return [...this.#led.followers.values()].filter(
+      ({ peer, isLearner, isReplicating }) => !isLearner && isReplicating && !suspicions.isSuspected(peer.id),
+    );
+  }
+
+  #hasConfirmed({ isDiverged, matchedThrough }: Progress): boolean {
+    return isDiverged === false && matchedThrough >= this.#pause!.seqno;
+  }
+
+  #standingIn({ edits }: Progress): readonly string[] {
+    return standingIn(edits, this.#node.state.versions);
+  }
+
+  #mayDiffer(member: Progress): boolean {
+    return this.#node.state.standingIn.length > 0 || this.#standingIn(member).length > 0;
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * The answers that wait until the members with other code have heard the primary's result (`deploy.ts`). They keep
+ * their order.
+ * @module
+ */
+import type { ServerMessage } from "../../protocol/client-messages.ts";
+import type { Uses } from "../components.ts";
+import type { Effect } from "../events.ts";
+
+type Answer = Extract<Effect, { readonly type: "answer" }>;
+
+/** A member that hears nothing commits nothing either, so only reads can pile up. They must not fill the memory. */
+const MAX_HELD = 20_000;
+
+const VIEW_CHANGE = { code: "BUSY", outcomeUnknown: true, text: "a view change is in progress" } as const;
+
+export class HeldAnswers {
+  readonly #node: Uses<"state">;
+  readonly #held: { readonly seqno: number; readonly answer: Answer }[] = [];
+  #heardThrough = Number.POSITIVE_INFINITY;
+
+  constructor(node: Uses<"state">) {
+    this.#node = node;
+  }
+
+  /** Returns whether the answer must wait. */
+  readonly take = (answer: Answer): boolean => {
+    const seqno = this.#node.state.appliedSeqno;
+    const { type } = answer.message;
+    if (seqno <= this.#heardThrough || type === "status" || type === "keptAlive") return false;
+    if (this.#held.length >= MAX_HELD) this.#release(this.#held.length);
+    this.#held.push({ seqno, answer });
+    return true;
+  };
+
+  heardThrough(seqno: number): void {
+    this.#heardThrough = seqno;
+    this.#node.output.holdsAnswer = seqno === Number.POSITIVE_INFINITY ? undefined : this.take;
+    if (this.#held.length > 0) this.#release(this.#held.findLastIndex((one) => one.seqno <= seqno) + 1);
+  }
+
+  /** The view has ended, and the next primary may compute other results. So the clients must ask again. */
+  refuseAll(): void {
+    const { output } = this.#node;
+    output.holdsAnswer = undefined;
+    for (const { answer } of this.#held.splice(0))
+      for (const message of refusalsOf(answer.message)) output.push({ ...answer, message });
+  }
+
+  #release(count: number): void {
+    for (const { answer } of this.#held.splice(0, count)) this.#node.output.push(answer);
+  }
+}
+
+/** The next view sends a session's outstanding notices again. */
+function refusalsOf(message: ServerMessage): readonly ServerMessage[] {
+  const declined = (xid: number): ServerMessage => ({ type: "declined", xid, ...VIEW_CHANGE, outcomeUnknown: false });
+  switch (message.type) {
+    case "reply":
+      return [{ type: "requestRefused", session: message.session, number: message.number, ...VIEW_CHANGE }];
+    case "published":
+      return [message.xid, ...(message.others ?? [])].map(declined);
+    case "answer":
+    case "copied":
+    case "pong":
+    case "reached":
+      return [declined(message.xid)];
+    case "notice":
+    case "streamed":
+    case "thrown":
+      return [];
+    default:
+      return [message];
+  }
+}

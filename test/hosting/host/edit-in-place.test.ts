@@ -1,0 +1,97 @@
+// What an application with a single node sees when it edits its machine in place.
+import { cpSync } from "node:fs";
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, defineMachine, query, Table } from "../../../mod.ts";
+import { until } from "../../harness/until.ts";
+import { closeAll, newDirectory, openedHere } from "./support.ts";
+
+const queries = { seats: query(v.undefined(), ({ seats }: { seats: Table<string, number> }) => [...seats.values()]) };
+const boxOf = (version, init, ticket, since = undefined) =>
+  defineMachine({
+    ...{ name: "box", version, ...(since && { since }), init, queries },
+    commands: {
+      book: command(v.string(), (state: object, seat, ctx) => void Object(state).seats.set(seat, ticket(state, ctx))),
+    },
+  });
+
+const first = boxOf(
+  1,
+  () => ({ seats: new Table(), notes: new Table() }),
+  () => 0,
+);
+const init = () => ({ ...first.init(), last: 100 });
+const edited = boxOf(2, init, (state) => ++state.last, 1);
+const branched = boxOf(2, init, (state, ctx) => (ctx.version < 2 ? 0 : ++state.last), 1);
+
+test.after.each(closeAll);
+
+async function book(data, machine, seat, options = {}) {
+  await using app = await openedHere({ data, machines: [machine], ...options });
+  await app.machines.box.book(seat);
+  return await app.machines.box.seats();
+}
+
+const refusalOf = (opening) =>
+  opening.then(
+    () => "opened",
+    ({ code, message }) => `${code}: ${message}`,
+  );
+
+test("an edit runs at once whatever upgradeAfterMs says, and without since the refusal names it", async () => {
+  const data = newDirectory();
+  await book(data, first, "a");
+  assert.match(
+    await refusalOf(
+      book(
+        data,
+        boxOf(2, init, () => 1),
+        "b",
+      ),
+    ),
+    /^WrongMachine: .*add `since: 1`/,
+  );
+  assert.equal(await book(data, edited, "b", { upgradeAfterMs: Infinity }), [0, 101]);
+  assert.match(await refusalOf(book(data, first, "c")), /^WrongMachine/);
+});
+
+test("after a kill, an edit of init opens with a branch, and otherwise asks for the old code", async () => {
+  const [data, killed, again] = [newDirectory(), newDirectory(), newDirectory()];
+  const app = await openedHere({ data, machines: [first] });
+  await app.kv.put({ key: "k", value: "v" });
+  await app.close();
+  const { machines } = await openedHere({ data, machines: [first] });
+  await machines.box.book("a");
+  for (const copy of [killed, again])
+    cpSync(data, copy, { recursive: true, filter: (path) => !/lock|socket/.test(path.slice(data.length)) });
+  assert.equal(await book(killed, branched, "b"), [0, 101]);
+  const outcome = await book(again, edited, "b").catch(({ code, message }) => `${code}: ${message}`);
+  // A slow machine may have saved a snapshot at a pause before the copy.
+  if (typeof outcome !== "string") return assert.equal(outcome, [0, 101]);
+  assert.match(outcome, /^Diverged: .*edited code of machine "box".*ctx\.version.*old code/);
+  await book(again, first, "b");
+  assert.equal(await book(again, edited, "c"), [0, 0, 101]);
+});
+
+test("a removed table blocks the switch with a message, and the old code still opens the data", async () => {
+  const data = newDirectory();
+  await book(data, first, "a");
+  const warnings = [];
+  const observer = ({ text }) => warnings.push(text);
+  const machines = [
+    boxOf(
+      2,
+      () => ({ seats: new Table() }),
+      (_state, ctx) => ctx.version,
+      1,
+    ),
+  ];
+  const app = await openedHere({ data, machines, observer });
+  await app.machines.box.book("b");
+  await until("the warning", () => warnings.some((text) => text?.includes('lacks the stored table "notes"')));
+  await app.close();
+  assert.equal(await book(data, first, "c"), [0, 1, 0]);
+});
+
+test.run();
