@@ -1,0 +1,18 @@
+// Nothing acknowledged changes in a deploy of generated edits, and an orderly deploy fails no call.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import { SEED, sample } from "../../../harness/seeds.ts";
+import { deploy } from "./deploy.ts";
+
+test("generated edits are deployed with stops, kills and rollbacks", async () => {
+  const seen = new Set<string>();
+  for (let seed = SEED; seed < SEED + sample(15, 400); seed++) {
+    const { failure, kinds } = await deploy(seed);
+    assert.is(failure, undefined, failure);
+    for (const kind of kinds) seen.add(kind);
+  }
+  for (const kind of ["orderly", "any order", "only old nodes execute", "path divergenceRepaired"])
+    assert.ok(seen.has(kind), `no seed had: ${kind}`);
+});
+
+test.run();
