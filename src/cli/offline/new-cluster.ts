@@ -233,7 +233,7 @@ function diverged(machine: ReplicatedMachine, seqno: number): ViewstampError {
   return new ViewstampError(
     "Diverged",
     `nothing was changed, because the replay gives other replies or rows than the node served, at or before log index ${seqno}. ${causes(machine)}. ` +
-      `Give the code that wrote the log with --machine FILE, or accept the new results with --accept-results-through ${seqno}`,
+      `Give the code that wrote the log with --machine FILE, or accept the new results with --accept-results-through ${seqno}, which changes what clients were told`,
   );
 }
 

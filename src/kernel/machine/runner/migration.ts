@@ -107,7 +107,7 @@ function* tryAhead(machine: MachineInstance, next: Parts): Generator<number, boo
     if (bytes <= limit) return;
     machine.drafts.retryBelowBytes = RETRY_BELOW * before;
     throw new RangeError(
-      `with its new indexes the state would exceed the quota of ${sizeText(machine.maxStateBytes)}; raise maxStateBytes, or delete rows. The switch is tried again each time that the state has shrunk by a hundredth`,
+      `with its new indexes the state would exceed the quota of ${sizeText(machine.maxStateBytes)}; delete rows, or raise the memory of every node, and with it maxStateBytes if it is set. The switch is tried again each time that the state has shrunk by a hundredth`,
     );
   };
   if (!(yield* trial(machine, next, stepperOf(next, "throws"), checkSize))) return false;
