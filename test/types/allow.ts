@@ -3,6 +3,7 @@ import * as v from "valibot";
 import { command, defineMachine, open, query, Table } from "viewstamp";
 import { compiles, type Same, yes } from "./support.ts";
 
+type Buffer = Uint8Array<ArrayBuffer> & { readUInt8(offset: number): number };
 type State = { members: Table<string, true> };
 const isMember = ({ members }: State, _input: unknown, ctx: { subject: string }): boolean => members.has(ctx.subject);
 
@@ -23,7 +24,11 @@ const club = defineMachine({
       },
     }),
     reset: command(v.string(), (_state, _name, ctx) => ctx.subject, { allow: "server", names: (name) => [name] }),
-    upload: command(v.instance(Buffer), (_state, bytes, ctx) => [ctx.subject.length, bytes.length], { allow: "user" }),
+    upload: command(
+      v.custom<Buffer>(() => true),
+      (_state, bytes, ctx) => [ctx.subject.length, bytes.length],
+      { allow: "user" },
+    ),
   },
   queries: {
     me: query(v.undefined(), (_state, _input, ctx) => ctx.subject, { allow: "user" }),
