@@ -124,8 +124,15 @@ export type {
   UpdateStore,
 } from "../kernel/client/contract.ts";
 export type { ClientCredential, ClientTuning, ClusterAddresses } from "../kernel/client/options.ts";
+export {
+  type PagedSnapshot,
+  type PagedStore,
+  type PagedStoreOptions,
+  pagedStore,
+} from "../kernel/client/paged-store.ts";
 export type { StoreOptions } from "../kernel/client/store.ts";
 export { type ErrorCode, type ErrorDetails, MachineError, ViewstampError } from "../kernel/protocol/errors.ts";
+export type { Page } from "../kernel/protocol/page.ts";
 export type {
   Closed,
   Connection,

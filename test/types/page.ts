@@ -1,7 +1,7 @@
 // The types of stores, and of a client that has only its machine's type.
 import * as v from "valibot";
-import { command, defineMachine, open, query } from "viewstamp";
-import { connect, type MachineClient, type QueryStore, type StoreSnapshot } from "viewstamp/client";
+import { command, defineMachine, open, pageOf, query, Table } from "viewstamp";
+import { connect, type MachineClient, pagedStore, type QueryStore, type StoreSnapshot } from "viewstamp/client";
 import type { kv } from "viewstamp/kv";
 import { openTest } from "viewstamp/testing";
 import { compiles, type Same, yes } from "./support.ts";
@@ -47,6 +47,31 @@ compiles("a store has the types of its query, and fits React and Svelte", async 
   client.skus.store(undefined, { signal: new AbortController().signal });
   // @ts-expect-error: a command has no store
   client.add.store("bolt");
+});
+
+compiles("a paged store has its query's input without the page, and the items of its scan", async () => {
+  const byRoom = (row: { room: string }) => [row.room] as const;
+  const chat = defineMachine({
+    name: "chat",
+    version: 1,
+    init: () => ({ rows: new Table<number, { room: string }>() }),
+    commands: { say: command(v.string(), () => {}) },
+    queries: {
+      ids: query(v.object({ room: v.string(), page: v.any() }), ({ rows }, { room, page }) =>
+        pageOf(page, (range) => rows.by(byRoom, [room], { ...range, reverse: true }).map(([id]) => id)),
+      ),
+      count: query(v.object({ room: v.string() }), () => 0),
+    },
+  });
+  const client = await connect({ cluster, machine: chat });
+  const list = pagedStore(client.ids, { room: "lobby" }, { pageSize: 10 });
+  const { value, hasMore } = useSyncExternalStore(list.subscribe, list.getSnapshot, list.getServerSnapshot);
+  yes<Same<[typeof value, typeof hasMore], [number[] | undefined, boolean]>>();
+  await client.say("hello", { optimistic: (update) => update(list, (ids) => [0, ...ids]) });
+  // @ts-expect-error: the room is missing
+  pagedStore(client.ids, {});
+  // @ts-expect-error: the query gives no page
+  pagedStore(client.count, { room: "lobby" });
 });
 
 compiles("a client by name has the machine's calls, and needs its name and all its queries", async () => {

@@ -101,6 +101,8 @@ export interface IndexScanOptions<Parts extends readonly unknown[], Key> extends
 /** Not a private field, because a machine and its node may have loaded different copies of this package. */
 const ROWS: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.rows");
 const INDEXES: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.indexes");
+/** The option of a scan by which `pageOf` learns where a page ends. A spread of the options keeps it. */
+export const ON_ENTRY: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.onEntry");
 
 /**
  * A sorted map for a field of a machine's state. It suits a large state, because a snapshot saves it in slices.
@@ -227,7 +229,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   prefix(parts: KeyPrefix<Key>, options?: ScanOptions<Key>): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
     const own = partsArgument(this.#rows, parts, "parts", "the parts of prefix");
     const direction = directionOf("prefix", options);
-    return copies(this, this.#rows.scan(direction, own, true, own, ...this.#cursors(options)));
+    return copies(this, reported(this.#rows.scan(direction, own, true, own, ...this.#cursors(options)), options));
   }
 
   /**
@@ -240,7 +242,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
     if (!runningHandler().takesAnyBound) checkUpperEnd(this.#rows, high);
     const direction = directionOf("between", options);
     const [start, end] = direction === "entries" ? [low, high] : [high, low];
-    return copies(this, this.#rows.scan(direction, start, false, end, ...this.#cursors(options)));
+    return copies(this, reported(this.#rows.scan(direction, start, false, end, ...this.#cursors(options)), options));
   }
 
   /**
@@ -275,7 +277,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
     const own = parts === undefined ? [] : partsArgument(entries, parts, "parts", "the parts of by");
     const after = positionOf(entries, direction, options);
     const through = entryArgument(entries, options?.through, "the option through of by");
-    const found = this.#indexes.scan(index, { direction, parts: own, after, through });
+    const found = reported(this.#indexes.scan(index, { direction, parts: own, after, through }), options);
     if (!isGenerator(index)) return copies(this, found);
     return found.map(([key, row, entry]) => [copyOf(key), watched(this, key, row), partsIn(entry)]);
   }
@@ -369,6 +371,20 @@ function entryArgument(entries: Rows, cursor: unknown, what: string): AnyKey | u
     throw new TypeError(`${what} must be the parts of a row followed by its key, such as ["ada", 7]`);
   const entry = entryOf(keyArgument(cursor.slice(0, -1)) as KeyPart[], keyArgument(cursor.at(-1)));
   return fitting(entries, entry, "cursor", what);
+}
+
+/** Tells the option `ON_ENTRY`, if there is one, the cursor of each entry that the scan reaches. */
+function reported<Found extends [key: AnyKey, row: Packed, entry?: AnyKey]>(
+  scan: IteratorObject<Found, undefined>,
+  options: object | undefined,
+): IteratorObject<Found, undefined> {
+  const report = options && Reflect.get(options, ON_ENTRY);
+  if (report === undefined) return scan;
+  return scan.map((found) => {
+    const [key, , entry] = found;
+    report(entry === undefined ? key : [...partsIn(entry), key]);
+    return found;
+  });
 }
 
 function* copies<Key, Row>(

@@ -1,0 +1,250 @@
+/**
+ * A long list as one store. Each page is a store of its own, and all but the last have fixed ends. Live stores show one
+ * position of the log, so together the pages have every entry once.
+ * @module
+ */
+import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
+import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
+import { DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE, type Page, type PageRequest } from "../protocol/page.ts";
+import type { QueryStore, StoreSnapshot } from "./contract.ts";
+import { Handlers } from "./handlers.ts";
+import type { Patch } from "./session/members.ts";
+import { withPartsOf } from "./shared-parts.ts";
+import { environmentOf, PATCHED_THROUGH, type StoreOptions } from "./store.ts";
+
+/** What a paged store knows. */
+export interface PagedSnapshot<Item> extends StoreSnapshot<Item[]> {
+  /** Whether the list goes on after `value`. */
+  readonly hasMore: boolean;
+}
+
+/** A store whose value is the beginning of a list. Its members work without their object. */
+export interface PagedStore<Item> extends QueryStore<Item[]> {
+  /** See `QueryStore.subscribe`. */
+  readonly subscribe: (listener: (snapshot: PagedSnapshot<Item>) => void) => () => void;
+  /** See `QueryStore.getSnapshot`. */
+  readonly getSnapshot: () => PagedSnapshot<Item>;
+  /** See `QueryStore.getServerSnapshot`. */
+  readonly getServerSnapshot: () => PagedSnapshot<Item>;
+  /** Adds a page to `value`, if the list has more. Further calls do nothing until that page has arrived. */
+  readonly loadMore: () => void;
+}
+
+/** The options of `pagedStore`. */
+export interface PagedStoreOptions extends StoreOptions {
+  /**
+   * How many entries the store begins with, and `loadMore` adds. Three times as many must fit in one reply.
+   * @default 50
+   */
+  readonly pageSize?: number | undefined;
+}
+
+type PageStore = QueryStore<Page<unknown>>;
+
+const INITIAL: PagedSnapshot<never> = /* @__PURE__ */ Object.freeze({
+  value: undefined,
+  error: undefined,
+  isLive: false,
+  hasMore: false,
+});
+
+/** By each list's anchor, which is the same store for equal arguments. */
+const lists: WeakMap<object, PagedStore<unknown>> = /* @__PURE__ */ new WeakMap();
+
+/**
+ * The store of a query that returns `pageOf`. `input` is the query's input without `page`. Equal arguments give the same
+ * store, so a component may call this each time that it renders.
+ *
+ * @example
+ * ```ts
+ * const { subscribe, getSnapshot, getServerSnapshot, loadMore } = pagedStore(client.issues, { team: "core" });
+ * const { value, hasMore } = useSyncExternalStore(subscribe, getSnapshot, getServerSnapshot);
+ * ```
+ *
+ * @throws {ViewstampError} `InvalidInput`, `InvalidOptions`
+ */
+export function pagedStore<Input extends { readonly page?: unknown }, Item>(
+  query: { readonly store: (input: Input, options?: StoreOptions) => QueryStore<Page<Item>> },
+  input: NoInfer<Omit<Input, "page">>,
+  options: PagedStoreOptions = {},
+): PagedStore<Item> {
+  checkOption(typeof query?.store === "function", "query", "a query of a client, such as client.issues", query);
+  checkOption(Object(input) === input, "input", "an object", input);
+  refuseUnknown(options, ["subject", "timeoutMs", "pageSize"], "a paged store");
+  const { pageSize: size = DEFAULT_PAGE_SIZE, ...others } = options;
+  const isSize = Number.isInteger(size) && size >= 1 && size <= MAX_PAGE_SIZE;
+  checkOption(isSize, "pageSize", `a whole number from 1 to ${MAX_PAGE_SIZE}`, size);
+  const storeOf = (of: object, page: PageRequest): PageStore => query.store({ ...of, page } as Input, others);
+  // An empty page ignores `after`, which here gives the list of each size an anchor of its own.
+  const anchor = storeOf(input, { size: 0, after: size });
+  return lists.getOrInsertComputed(anchor, () => {
+    const copy = decodeValue(encodeValue(input)) as object;
+    return new List(anchor, size, (range) => storeOf(copy, { size, ...range })).handle;
+  }) as PagedStore<Item>;
+}
+
+type Range = Pick<PageRequest, "after" | "through">;
+
+interface Part extends Range {
+  readonly store: PageStore;
+  /** What the store had before this part followed it, which may be of any age. */
+  readonly before: StoreSnapshot<unknown>;
+}
+
+class List {
+  readonly handle: PagedStore<unknown>;
+  /**
+   * An empty page, whose items are the list's patches. So the stream removes a patch in the very cut in which the other
+   * pages get its command.
+   */
+  readonly #anchor: PageStore;
+  readonly #size: number;
+  readonly #storeOf: (range: Range) => PageStore;
+  readonly #listeners: Handlers<[PagedSnapshot<unknown>]>;
+  readonly #followed: Map<PageStore, () => void> = new Map();
+  readonly #failedPatches: WeakSet<Patch> = new WeakSet();
+  #shown: readonly Part[];
+  /** Replaces `#shown` once all its parts have results. */
+  #coming: readonly Part[] | undefined;
+  #more: "unwanted" | "wanted" | "coming" = "unwanted";
+  /** The last list without a gap, and the snapshots from which `#snapshot` was made. */
+  #whole: Page<unknown> | undefined;
+  #sources: readonly StoreSnapshot<unknown>[] = [];
+  #snapshot: PagedSnapshot<unknown> = INITIAL;
+  #published: PagedSnapshot<unknown> = INITIAL;
+
+  constructor(anchor: PageStore, size: number, storeOf: (range: Range) => PageStore) {
+    this.#anchor = anchor;
+    this.#size = size;
+    this.#storeOf = storeOf;
+    this.#listeners = new Handlers(environmentOf(anchor));
+    this.#shown = [this.#part({})];
+    const handle: PagedStore<unknown> = {
+      subscribe: (listener) => this.#subscribe(listener),
+      getSnapshot: () => this.#read(),
+      getServerSnapshot: () => INITIAL,
+      sync: anchor.sync,
+      loadMore: () => {
+        if (this.#more === "unwanted" && this.#read().hasMore) this.#more = "wanted";
+        this.#changed();
+      },
+    };
+    const through = (patch: Patch): unknown[] => [anchor, ({ items }: Page<unknown>) => ({ items: [...items, patch] })];
+    this.handle = Object.freeze({ ...handle, [PATCHED_THROUGH]: through });
+  }
+
+  #part(range: Range): Part {
+    const store = this.#storeOf(range);
+    return { ...range, store, before: store.getSnapshot() };
+  }
+
+  /** The stream makes all snapshots before any listener runs, so a list that is made on demand is never behind. */
+  #read(): PagedSnapshot<unknown> {
+    const sources = [this.#anchor, ...this.#shown.map(({ store }) => store)].map((store) => store.getSnapshot());
+    if (sources.length === this.#sources.length && sources.every((one, at) => one === this.#sources[at]))
+      return this.#snapshot;
+    this.#sources = sources;
+    const [patches, ...pages] = sources.map(({ value }) => value);
+    const isCut = pages.some((page) => page?.isCut);
+    if (patches === undefined || pages.includes(undefined)) this.#whole = undefined;
+    else if (!isCut) this.#whole = { items: pages.flatMap((page) => page!.items), next: pages.at(-1)!.next };
+    const old = this.#snapshot;
+    const patched = this.#whole && (patches!.items as Patch[]).reduce(this.#patched, this.#whole.items);
+    const snapshot: PagedSnapshot<unknown> = {
+      value: withPartsOf(old.value, patched) as unknown[] | undefined,
+      error: sources.find(({ error }) => error !== undefined)?.error,
+      isLive: !isCut && sources.every(({ isLive }) => isLive),
+      hasMore: this.#whole?.next !== undefined,
+    };
+    const isSame = Object.entries(snapshot).every(([name, value]) => value === Reflect.get(old, name));
+    return isSame ? old : (this.#snapshot = Object.freeze(snapshot));
+  }
+
+  /** A patch that throws is left out, and reported as a listener's exception is. */
+  readonly #patched = (value: unknown, patch: Patch): unknown => {
+    try {
+      return this.#failedPatches.has(patch) ? value : patch(value);
+    } catch (error) {
+      this.#failedPatches.add(patch);
+      environmentOf(this.#anchor).afterIteration(() => {
+        throw error;
+      });
+      return value;
+    }
+  };
+
+  #subscribe(listener: (snapshot: PagedSnapshot<unknown>) => void): () => void {
+    listener(this.#read());
+    if (this.#listeners.size === 0) this.#published = this.#snapshot;
+    const remove = this.#listeners.add(listener);
+    this.#changed();
+    return () => {
+      remove();
+      this.#follow();
+    };
+  }
+
+  #changed(): void {
+    if (this.#coming?.every((part) => this.#hasArrived(part))) {
+      [this.#shown, this.#coming] = [this.#coming, undefined];
+      if (this.#more === "coming") this.#more = "unwanted";
+    }
+    this.#coming ??= this.#betterParts();
+    this.#follow();
+    if (this.#published !== this.#read()) this.#listeners.call((this.#published = this.#snapshot));
+  }
+
+  /** An error while the client is live is the query's own. */
+  #hasArrived(part: Part): boolean {
+    const snapshot = part.store.getSnapshot();
+    const { isLive } = this.#anchor.getSnapshot();
+    if (snapshot.isLive || this.#shown.includes(part)) return true;
+    return isLive ? snapshot.error !== undefined : snapshot.value !== undefined && snapshot !== part.before;
+  }
+
+  /** Splits the pages that have grown, joins those that have shrunk, and adds one that is wanted. */
+  #betterParts(): Part[] | undefined {
+    const parts: Part[] = [];
+    /** The length of the last part, if the next may join it. */
+    let joinable = Infinity;
+    for (const part of this.#shown) {
+      const { value } = part.store.getSnapshot();
+      if (value === undefined) return undefined;
+      const { items, next } = value;
+      const { after, through } = part;
+      const isLast = through === undefined;
+      const length = joinable + items.length;
+      joinable = Infinity;
+      if (next !== undefined && (!isLast || this.#more === "wanted"))
+        parts.push(this.#part({ after, through: next }), this.#part({ after: next, through }));
+      else if (!isLast && length <= this.#size) {
+        parts.push(this.#part({ after: parts.pop()!.after, through }));
+        joinable = length;
+      } else {
+        parts.push(part);
+        joinable = items.length;
+      }
+      if (isLast && this.#more === "wanted") this.#more = next === undefined ? "unwanted" : "coming";
+    }
+    return parts.every((part, at) => part === this.#shown[at]) ? undefined : parts;
+  }
+
+  /** Follows exactly the stores that the list needs while it has a listener. */
+  #follow(): void {
+    const parts = [...this.#shown, ...(this.#coming ?? [])];
+    const needed = this.#listeners.size === 0 ? [] : [this.#anchor, ...parts.map(({ store }) => store)];
+    for (const store of needed) {
+      if (this.#followed.has(store)) continue;
+      // The first call of a listener reports no change.
+      this.#followed.set(
+        store,
+        store.subscribe(() => this.#followed.has(store) && this.#changed()),
+      );
+    }
+    for (const [store, leave] of this.#followed) {
+      if (needed.includes(store)) continue;
+      this.#followed.delete(store);
+      leave();
+    }
+  }
+}

@@ -1,0 +1,25 @@
+/**
+ * What a paged store and the query that calls `pageOf` tell each other.
+ * @module
+ */
+
+export const MAX_PAGE_SIZE = 1000;
+export const DEFAULT_PAGE_SIZE = 50;
+
+/** The field `page` of the query's input. A cursor is the `next` of an earlier result. */
+export interface PageRequest {
+  readonly size?: number;
+  readonly after?: unknown;
+  /** A page with this end has all entries up to it, whatever its `size`, so that the page after it keeps its start. */
+  readonly through?: unknown;
+}
+
+/** A part of a list, as `pageOf` returns it. */
+export interface Page<Item> {
+  /** The entries, in the order of the scan. */
+  readonly items: Item[];
+  /** The cursor after which the next page begins. It is absent at the end of the list. */
+  readonly next?: unknown;
+  /** Set if a page with a fixed end has grown too long to be sent whole. */
+  readonly isCut?: true;
+}

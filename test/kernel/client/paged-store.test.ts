@@ -1,0 +1,282 @@
+// The law of paged stores: whenever a page looks, a live one shows the beginning of its list, each entry once and in
+// order, at the position and with the patches of the client's other stores. `hasMore` says whether the list goes on.
+// PAGE_SEEDS sets the number of simulated clusters, and VIEWSTAMP_SEED the first seed.
+import { test } from "uvu";
+import * as assert from "uvu/assert";
+import * as v from "valibot";
+import { command, defineMachine, pagedStore, pageOf, query, Table } from "../../../mod.ts";
+import { openTest } from "../../../src/entry/testing.ts";
+import { simulate } from "../../../src/testing/simulator/simulate.ts";
+import { Random } from "../../../src/testing/simulator/world/random.ts";
+import { SEED, sample } from "../../harness/seeds.ts";
+import { sleep, test as virtualTest } from "../../harness/virtual-time.ts";
+
+const byRank = (row) => [row.rank];
+function* byTag(row) {
+  for (let tag = 0; tag < row.rank % 3; tag++) yield [tag];
+}
+const isOdd = ({ rank }) => rank % 2 === 1;
+
+/** Each list as a scan, and as its plain reference. */
+const LISTS = {
+  keys: [(rows, range) => rows.between(10, 50, range), (all) => all.filter(({ id }) => id >= 10 && id <= 50)],
+  ranked: [(rows, range) => rows.by(byRank, [], range), (all) => all.toSorted((a, b) => a.rank - b.rank)],
+  newest: [
+    (rows, range) => rows.by(byRank, [], { ...range, reverse: true }).filter(([, row]) => isOdd(row)),
+    (all) =>
+      all
+        .toSorted((a, b) => a.rank - b.rank)
+        .filter(isOdd)
+        .toReversed(),
+  ],
+  tagged: [
+    (rows, range) => rows.by(byTag, [], range),
+    (all) => [0, 1].flatMap((tag) => all.filter(({ rank }) => tag < rank % 3)),
+  ],
+};
+
+const shelf = defineMachine({
+  name: "shelf",
+  version: 1,
+  init: () => ({ rows: new Table(), members: new Table([["ada", true]]) }),
+  indexes: { rows: { byRank, byTag } },
+  commands: {
+    write: command(
+      v.any(),
+      ({ rows }, changes) => {
+        for (const [id, rank] of changes) rank === null ? rows.delete(id) : rows.set(id, { id, rank, marks: [] });
+      },
+      { allow: "anyone" },
+    ),
+    mark: command(
+      v.any(),
+      ({ rows }, { id, mark }) => {
+        const row = rows.get(id);
+        if (row !== undefined) rows.set(id, { ...row, marks: [...row.marks, mark] });
+      },
+      { allow: "anyone" },
+    ),
+    expel: command(v.string(), ({ members }, name) => members.delete(name), { allow: "server" }),
+  },
+  queries: {
+    all: query(v.undefined(), ({ rows }) => [...rows.values()], { allow: "anyone" }),
+    list: query(
+      v.object({ name: v.string(), page: v.any() }),
+      ({ rows }, { name, page }) => pageOf(page, (range) => LISTS[name][0](rows, range).map(([, row]) => row)),
+      { allow: ({ members }, _input, ctx) => members.has(ctx.subject) },
+    ),
+    unranged: query(v.any(), ({ rows }, { page }) => pageOf(page, () => rows.values()), { allow: "anyone" }),
+    sorted: query(v.any(), ({ rows }, { page }) => pageOf(page, (range) => [...rows.by(byRank, [], range)].sort()), {
+      allow: "anyone",
+    }),
+  },
+});
+
+const listOf = (client, name: string, pageSize: number) =>
+  pagedStore(client.list, { name }, { subject: "ada", pageSize });
+const newNotes = () => ({ pages: new Map(), faults: [], looks: 0, long: 0, patched: 0 });
+
+class Page {
+  readonly views;
+  readonly #all;
+  readonly #notes;
+
+  constructor(client, notes, random) {
+    this.#notes = notes;
+    this.#all = client.all.store();
+    this.views = Object.keys(LISTS).map((name) => {
+      const size = random.integer(1, 4);
+      return { name, size, store: listOf(client, name, size), last: [] };
+    });
+    this.#all.subscribe(() => this.look());
+  }
+
+  look() {
+    const all = this.#all.getSnapshot();
+    for (const view of this.views) {
+      const { value, isLive, hasMore, error } = view.store.getSnapshot();
+      const fault = (text) => this.#notes.faults.push(`${view.name}: ${text}`);
+      if (error !== undefined && error.code !== "Closed") fault(`has ${error}`);
+      if (value === undefined && view.last.length > 0) fault("has lost its value");
+      const old = new Map(view.last.map((row) => [JSON.stringify(row), row]));
+      if (view.name !== "tagged" && value?.some((row) => (old.get(JSON.stringify(row)) ?? row) !== row))
+        fault("a row has lost its identity");
+      view.last = value ?? [];
+      if (!isLive || !all.isLive) continue;
+      const wanted = LISTS[view.name][1](all.value);
+      if (JSON.stringify(value) !== JSON.stringify(wanted.slice(0, value.length)))
+        fault(`shows ${JSON.stringify(value)} of ${JSON.stringify(wanted)}`);
+      if (hasMore !== value.length < wanted.length) fault(`hasMore is ${hasMore}`);
+      if (hasMore && value.length < view.size) fault("has less than a page");
+      this.#notes.looks++;
+      if (value.length > 3 * view.size) this.#notes.long++;
+    }
+  }
+
+  toggle(view) {
+    view.leave = view.leave === undefined ? view.store.subscribe(() => this.look()) : void view.leave();
+  }
+
+  /** The patch changes no order, so it means the same on the list and on its reference. */
+  mark(client, input) {
+    const marked = (rows) =>
+      rows.map((row) => (row.id === input.id ? { ...row, marks: [...row.marks, input.mark] } : row));
+    const optimistic = (update) =>
+      [this.#all, ...this.views.map(({ store }) => store)].forEach((store) => void update(store, marked));
+    const sent = client.mark(input, { optimistic });
+    if (this.views.some(({ store }) => store.getSnapshot().value?.some(({ marks }) => marks.includes(input.mark))))
+      this.#notes.patched++;
+    return sent;
+  }
+}
+
+const OUTAGES = ["Timeout", "SessionExpired", "Overloaded", "Closed"];
+
+async function workload({ client, number, round, random, sleep, notes }) {
+  const page = notes.pages.getOrInsertComputed(client, () => new Page(client, notes, random));
+  const calls = [];
+  const start = (call) => calls.push(call.catch((error) => OUTAGES.includes(error.code) || notes.faults.push(error)));
+  for (let step = 0; step < 8; step++) {
+    const kind = random.pick(["write", "write", "mark", "more", "more", "more", "toggle"]);
+    const view = random.pick(page.views);
+    if (kind === "write") {
+      const deleted = random.pick([0, 0.3, 1]);
+      const change = () => [random.integer(0, 60), random.chance(deleted) ? null : random.integer(0, 20)];
+      start(client.write(Array.from({ length: random.pick([1, 2, 5, 40]) }, change)));
+    }
+    if (kind === "mark") start(page.mark(client, { id: view.last[0]?.id ?? 0, mark: `${number}.${round}.${step}` }));
+    if (kind === "toggle" || (kind === "more" && view.leave === undefined)) page.toggle(view);
+    if (kind === "more") view.store.loadMore();
+    page.look();
+    if (random.chance(0.7)) await sleep(random.pick([0, 1, 5, 20]));
+  }
+  await Promise.all(calls);
+}
+
+const checkNotes = ({ faults }) => assert.equal(faults.slice(0, 3), []);
+
+test("the law holds in simulated clusters, through reconnects, failovers and other clients' writes", async () => {
+  const tally = { looks: 0, long: 0, patched: 0 };
+  const { ok, text } = await simulate({
+    machine: shelf,
+    firstSeed: SEED,
+    seeds: Number(process.env["PAGE_SEEDS"] ?? sample(2, 20)),
+    clients: 2,
+    rounds: 10,
+    workload,
+    notes: newNotes,
+    check({ notes }) {
+      checkNotes(notes);
+      for (const name of Object.keys(tally)) tally[name] += notes[name];
+    },
+  });
+  assert.ok(ok, text);
+  assert.ok(tally.long > 0 && tally.patched > 0, JSON.stringify(tally));
+  if (process.env["PAGE_SEEDS"]) console.log(tally);
+});
+
+virtualTest("the law holds in openTest, and loadMore reaches the end of each list", async () => {
+  await using app = await openTest({ machines: [shelf] });
+  const [client, notes, random] = [app.machines.shelf, newNotes(), new Random(SEED)];
+  for (let round = 0; round < sample(20, 100); round++)
+    await workload({ client, number: 1, round, random, sleep, notes });
+  const page = notes.pages.get(client);
+  for (const view of page.views) {
+    if (view.leave === undefined) page.toggle(view);
+    for (let turn = 0; turn < 150; turn++) await view.store.sync().then(view.store.loadMore);
+    assert.equal(view.store.getSnapshot().value, LISTS[view.name][1](await client.all()));
+  }
+  checkNotes(notes);
+});
+
+async function filled(count: number) {
+  const app = await openTest({ machines: [shelf] });
+  await app.machines.shelf.write(Array.from({ length: count }, (_, id) => [id, id]));
+  return app;
+}
+
+const settled = async ({ sync }) => {
+  for (let turn = 0; turn < 5; turn++) await sync();
+};
+
+virtualTest("a double click loads one page, and equal arguments give the same store", async () => {
+  await using app = await filled(20);
+  const store = listOf(app.machines.shelf, "ranked", 3);
+  assert.is(listOf(app.machines.shelf, "ranked", 3), store);
+  assert.is.not(listOf(app.machines.shelf, "ranked", 4), store);
+  assert.equal(store.getServerSnapshot(), { value: undefined, error: undefined, isLive: false, hasMore: false });
+  store.subscribe(() => {});
+  await settled(store);
+  store.loadMore();
+  store.loadMore();
+  await settled(store);
+  assert.is(store.getSnapshot().value.length, 6);
+});
+
+virtualTest("a feed that grows at the top stays live, and follows few pages however long it runs", async () => {
+  await using app = await filled(0);
+  const client = app.machines.shelf;
+  let followed = 0;
+  const counting = {
+    store(...given) {
+      const store = client.list.store(...given);
+      const subscribe = (listener) => {
+        const leave = store.subscribe(listener);
+        followed++;
+        return () => {
+          followed--;
+          leave();
+        };
+      };
+      return given[0].page.size === 0 ? store : counted.getOrInsert(store, { ...store, subscribe });
+    },
+  };
+  const counted = new Map();
+  const add = (id) =>
+    client.write([
+      [id, 2 * id + 1],
+      [id - 12, null],
+    ]);
+  for (let id = 0; id < 12; id++) await add(id);
+  const store = pagedStore(counting, { name: "newest" }, { subject: "ada", pageSize: 3 });
+  const lives = [];
+  const leave = store.subscribe(({ isLive, value }) => value && lives.push(isLive));
+  await settled(store).then(store.loadMore);
+  for (let id = 12; id < 200; id++) await add(id).then(() => settled(store));
+  assert.is(store.getSnapshot().value.length, 12);
+  assert.not(lives.includes(false));
+  assert.ok(followed <= 10, `${followed} pages`);
+  leave();
+  assert.is(followed, 0);
+});
+
+virtualTest("a removed member loses the whole list", async () => {
+  await using app = await filled(20);
+  const store = listOf(app.machines.shelf, "ranked", 3);
+  store.subscribe(() => {});
+  await settled(store).then(store.loadMore);
+  await app.machines.shelf.expel("ada");
+  await settled(store);
+  const { value, error, hasMore } = store.getSnapshot();
+  assert.equal([value, error.code, hasMore], [undefined, "NotAllowed", false]);
+});
+
+virtualTest("a caller without a store follows next, and bad requests and scans are refused", async () => {
+  await using app = await filled(7);
+  const client = app.machines.shelf;
+  const ask = (page) => client.list({ name: "ranked", page }, { subject: "ada" });
+  const first = await ask({ size: 4 });
+  const second = await ask({ size: 4, after: first.next });
+  assert.equal([[...first.items, ...second.items], second.next], [await client.all(), undefined]);
+  for (const page of [null, 4, { size: -1 }, { size: 1001 }, { size: "4" }])
+    assert.is(await ask(page).catch(({ code }) => code), "InvalidPage");
+  for (const name of ["unranged", "sorted"])
+    assert.match(await client[name]({ page: {} }).catch(String), "pageOf needs a scan");
+  for (const given of [[client.write, {}], [client.all], [client.list, { name: "keys" }, { pageSize: 0 }]])
+    assert.throws(
+      () => pagedStore(...given),
+      ({ code }) => code === "InvalidOptions",
+    );
+});
+
+test.run();
