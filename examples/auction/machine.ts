@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { command, dateOf, defineMachine, MachineError, query, Table } from "viewstamp";
+import { command, dateOf, defineMachine, MachineError, pageOf, query, Table } from "viewstamp";
 
 type Wallets = Table<string, number>;
 type Stage = "open" | "sold" | "over"; // a sold lot is over once it is settled
@@ -7,47 +7,54 @@ type Lot = { title: string; seller: string; closesAt: number; stage: Stage; pric
 
 const byStage = (lot: Lot) => [lot.stage, lot.closesAt];
 const byLeader = (lot: Lot) => (lot.leader === undefined ? undefined : [lot.leader, lot.closesAt]);
-const firstOf = (scan: IteratorObject<[number, Lot]>) => Array.from(scan.take(50), ([id, lot]) => ({ id, ...lot }));
+// Open lots come first, with the next to close on top. The closed ones follow, newest first.
+const byPlace = (lot: Lot) => (lot.stage === "open" ? [0, lot.closesAt] : [1, -lot.closesAt]);
+
 const whole = (max: number) => v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(max));
-const listing = v.object({ title: v.pipe(v.string(), v.nonEmpty(), v.maxLength(80)), seconds: whole(86_400) });
-const bidding = v.object({ id: v.number(), price: whole(1_000_000) });
+const title = v.pipe(v.string(), v.trim(), v.nonEmpty(), v.maxLength(80));
 
-function refuse(code: string): never {
-  throw new MachineError(code);
-}
-
+const withId = ([id, lot]: [number, Lot]) => ({ id, ...lot });
 const coinsOf = (wallets: Wallets, user: string) => wallets.get(user) ?? 100;
-const pay = (wallets: Wallets, user: string, by: number) => wallets.set(user, coinsOf(wallets, user) + by);
+const pay = (wallets: Wallets, user: string, coins: number) => wallets.set(user, coinsOf(wallets, user) + coins);
 
 export const auction = defineMachine({
   name: "auction",
   version: 1,
   calendar: true,
   init: () => ({ wallets: new Table<string, number>(), lots: new Table<number, Lot>() }),
-  indexes: { lots: { byStage, byLeader } },
+  indexes: { lots: { byStage, byLeader, byPlace } },
+
   commands: {
     list: command(
-      listing,
+      v.object({ title, seconds: whole(86_400) }),
       ({ lots }, { title, seconds }, ctx) => {
+        const id = lots.size + 1;
         const closesAt = dateOf(ctx) + 1000 * seconds;
-        lots.set(lots.size + 1, { title, seller: ctx.subject, closesAt, stage: "open", price: 0 });
-        return lots.size;
+        lots.set(id, { title, seller: ctx.subject, closesAt, stage: "open", price: 0 });
+        return id;
       },
       { allow: "user" },
     ),
+
     bid: command(
-      bidding,
+      v.object({ id: v.number(), price: whole(1_000_000) }),
       ({ lots, wallets }, { id, price }, ctx) => {
-        const [user, lot] = [ctx.subject, lots.get(id) ?? refuse("NO_SUCH_LOT")];
-        if (lot.stage !== "open" || lot.closesAt <= dateOf(ctx)) refuse("CLOSED");
-        if (price <= lot.price) refuse("TOO_LOW");
+        const lot = lots.get(id);
+        if (lot === undefined) throw new MachineError("NO_SUCH_LOT");
+        if (lot.stage !== "open" || lot.closesAt <= dateOf(ctx)) throw new MachineError("CLOSED");
+        if (lot.seller === ctx.subject) throw new MachineError("OWN_LOT");
+        if (price <= lot.price) throw new MachineError("TOO_LOW");
+
+        // The house holds the coins of the leading bid.
         if (lot.leader !== undefined) pay(wallets, lot.leader, lot.price);
-        pay(wallets, user, -price);
-        if (coinsOf(wallets, user) < 0) refuse("TOO_FEW_COINS"); // this undoes both payments
-        lots.set(id, { ...lot, price, leader: user });
+        pay(wallets, ctx.subject, -price);
+        // This refusal undoes both payments.
+        if (coinsOf(wallets, ctx.subject) < 0) throw new MachineError("TOO_FEW_COINS");
+        lots.set(id, { ...lot, price, leader: ctx.subject });
       },
       { allow: "user" },
     ),
+
     settle: command(
       v.number(),
       ({ lots }, id) => {
@@ -57,19 +64,30 @@ export const auction = defineMachine({
       { allow: "server" },
     ),
   },
+
   queries: {
-    lots: query(v.undefined(), ({ lots }) => firstOf(lots.reversed()), { allow: "anyone" }),
+    lots: query(
+      v.object({ page: v.any() }),
+      ({ lots }, { page }) => pageOf(page, (range) => lots.by(byPlace, [], range).map(withId)),
+      { allow: "anyone" },
+    ),
+
     mine: query(
       v.undefined(),
       ({ lots, wallets }, _input, ctx) => {
         const led = lots.by(byLeader, [ctx.subject], { reverse: true });
-        return { coins: coinsOf(wallets, ctx.subject), lots: firstOf(led) };
+        return { coins: coinsOf(wallets, ctx.subject), lots: led.take(50).map(withId).toArray() };
       },
       { allow: "user" },
     ),
-    sold: query(v.undefined(), ({ lots }) => firstOf(lots.by(byStage, ["sold"])), { allow: "server" }),
+
+    sold: query(v.undefined(), ({ lots }) => lots.by(byStage, ["sold"]).take(50).map(withId).toArray(), {
+      allow: "server",
+    }),
   },
+
   calendarDeadline: ({ lots }) => lots.by(byStage, ["open"]).next().value?.[1].closesAt,
+
   tick({ lots, wallets }, ctx) {
     for (const [id, lot] of lots.by(byStage, ["open"]).take(1000)) {
       if (lot.closesAt > dateOf(ctx)) return;

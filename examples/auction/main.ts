@@ -64,7 +64,7 @@ if (isCheck) {
   await operator.bid({ id, price: 7 }, { subject: "bob" });
   process.exit((await operator.mine(undefined, { subject: "bob" })).coins === 93 ? 0 : 1);
 }
-await operator.lots();
+await operator.lots({ page: {} });
 await operator.close();
 console.log(`Open ${origin}/?user=ada and ${origin}/?user=bob in two windows. Ctrl-C ends all nodes.`);
 

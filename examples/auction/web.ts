@@ -4,7 +4,18 @@ import { issueCredential } from "viewstamp";
 
 const HTML = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Auction</title>
 <meta name="viewport" content="width=device-width"><script type="module" src="/page.js"></script>
-<style>body { font: 1rem/2 system-ui; max-width: 40rem; margin: auto; padding: 1rem } input { width: 7rem }</style>`;
+<style>
+  * { box-sizing: border-box; min-width: 0; margin: 0; overflow-wrap: anywhere }
+  body { font: 1rem/1.5 system-ui; max-width: 36rem; margin: auto; padding: 1rem; background: #f4f2ee; color: #222 }
+  h1 { font-size: 1.5rem } h2 { font-size: 1.1rem } small, i, [role=status] { color: #555 }
+  ul { padding: 0; list-style: none }
+  li { margin-bottom: .75rem; padding: .75rem 1rem; border-radius: .75rem; background: white }
+  fieldset:not([hidden]) { display: flex; gap: .5rem; align-items: end; margin-top: .5rem; padding: 0; border: 0 }
+  input, button { height: 44px; padding: 0 .9rem; border: 1px solid #888; border-radius: .5rem; font: inherit }
+  input { width: 100% } label { flex: 1 } label:first-child { flex: 2 }
+  button { flex: none; border: 0; background: #1d5c4d; color: white } button:disabled { opacity: .5 }
+  [role=alert] { min-height: 1.5rem; color: #a11 }
+</style>`;
 
 /** Serves the page, and its users' credentials. */
 export function website(cluster: string, secret: string): RequestListener {

@@ -39,6 +39,7 @@ test("bids, wallets and the ledger equal those of a plain list of lots", async (
     const refusalOf = (lot, user, price) => {
       if (lot === undefined) return "NO_SUCH_LOT";
       if (lot.end <= now) return "CLOSED";
+      if (lot.seller === user) return "OWN_LOT";
       if (price <= lot.price) return "TOO_LOW";
       return price > coinsOf(user) + (lot.leader === user ? lot.price : 0) ? "TOO_FEW_COINS" : undefined;
     };
@@ -54,6 +55,12 @@ test("bids, wallets and the ledger equal those of a plain list of lots", async (
         assert.is(await codeOf(market.bid({ id, price }, { subject })), `${refusal}`);
         if (refusal === undefined) Object.assign(lots[id - 1], { leader: subject, price });
       }
+      const places = lots.map(({ end }, at) => ({ id: at + 1, place: end > now ? end - 1000 : 1000 - end }));
+      const { items } = await market.lots({ page: {} });
+      assert.equal(
+        items.map(({ id }) => id),
+        places.toSorted((a, b) => a.place - b.place).map(({ id }) => id),
+      );
       for (const subject of USERS) assert.is((await market.mine(undefined, { subject })).coins, coinsOf(subject));
     }
     settle(app.locks, market, db).catch(() => {});

@@ -17,8 +17,8 @@ export function startExample(file: string, env: Record<string, string> = { PORT:
       return (await until(describe, () => pattern.exec(program.output)))[1];
     },
     /** Uses the command that main.ts has printed last. */
-    async killCopy(id: string): Promise<void> {
-      process.kill(Number(await program.printed(new RegExp(`^[^]*\\b${id}: .*kill -9 (\\d+)`))), "SIGKILL");
+    async killCopy(id: string, signal: NodeJS.Signals = "SIGKILL"): Promise<void> {
+      process.kill(Number(await program.printed(new RegExp(`^[^]*\\b${id}: .*kill -9 (\\d+)`))), signal);
     },
     /** Sends SIGTERM, and gives the exit code. */
     async stop(): Promise<number | null> {
