@@ -1,6 +1,6 @@
 # Input for "promtool test rules".
 rule_files:
-  - ../../examples/deploy/monitoring/alerts.yml
+  - ../../../examples/deploy/monitoring/alerts.yml
 
 tests:
   - name: a healthy cluster raises nothing
