@@ -6,7 +6,8 @@ scrape_configs:
   - job_name: viewstamp
     scrape_interval: 15s
     authorization:
-      # viewstamp credential --subject prometheus --allow 'kv:read:unused' > credential
+      # The metrics of a machine's calls need the right to read it. Repeat --allow for each of your machines:
+      # viewstamp credential --subject prometheus --allow 'MACHINE:read:*' > credential
       credentials_file: credential
     static_configs:
       - targets: ["10.0.0.1:7001", "10.0.0.2:7001", "10.0.0.3:7001"]

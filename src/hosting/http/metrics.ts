@@ -9,6 +9,7 @@ import type { Gauge } from "../../kernel/protocol/machine.ts";
 import type { Distribution, Metrics } from "../../kernel/replica/metrics.ts";
 import type { Inspection } from "../../kernel/replica/monitor.ts";
 import { JOB_STATES } from "../../services/jobs/machine/limits.ts";
+import { costFamilies } from "./cost-metrics.ts";
 import { type Family, histogramSamples, type Sample } from "./prometheus.ts";
 
 export function metricsOf({ status, metrics, obstacle }: Inspection): Family[] {
@@ -17,6 +18,7 @@ export function metricsOf({ status, metrics, obstacle }: Inspection): Family[] {
     ...statusFamilies(status),
     ...measuredFamilies(metrics),
     ...usageFamilies(status.gauges ?? []),
+    ...costFamilies(status.costs ?? []),
   ];
 }
 

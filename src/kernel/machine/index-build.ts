@@ -43,6 +43,8 @@ export class IndexBuild implements Index, BuiltIndex {
   /** Without `start`, the entries are sorted first. Searching a large tree for each one would take far longer. */
   readonly #unsorted: SortedRuns<Key> | undefined;
   #unsortedBytes = 0;
+  #unsortedCount = 0;
+  #rowsRead = 0;
   readonly #wasReadable: boolean;
   readonly #differences: Iterator<[Key, Packed | undefined, Packed | undefined], undefined>;
   #stage: "indexing" | "merging" | "complete" = "indexing";
@@ -59,6 +61,20 @@ export class IndexBuild implements Index, BuiltIndex {
 
   get isComplete(): boolean {
     return this.#stage === "complete";
+  }
+
+  /** From 0 to 1. Reading the rows counts as one half, and storing the sorted entries as the other. */
+  get progress(): number {
+    if (this.isComplete) return 1;
+    const share = (done: number, all: number): number => done / (Math.max(done, all) + 1) / 2;
+    return this.#stage === "indexing"
+      ? share(this.#rowsRead, this.basis.size)
+      : 0.5 + share(this.entries.size, this.#unsortedCount);
+  }
+
+  /** The entries that are known by now. */
+  get size(): number {
+    return Math.max(this.#unsortedCount, this.entries.size);
   }
 
   /** The memory of the entries that are known by now. */
@@ -94,6 +110,7 @@ export class IndexBuild implements Index, BuiltIndex {
   }
 
   #index(key: Key, old: Packed | undefined, row: Packed | undefined): number {
+    this.#rowsRead++;
     if (old === row) return COMPARISON_WORK;
     const bytes = (old?.length ?? 0) + (row?.length ?? 0);
     if (areSameBytes(old, row)) return COMPARISON_WORK + bytes;
@@ -102,6 +119,7 @@ export class IndexBuild implements Index, BuiltIndex {
     else
       for (const entry of entries) {
         this.#unsorted.add(ownEntry(entry));
+        this.#unsortedCount++;
         this.#unsortedBytes += entryBytes(entry, "");
       }
     return ROW_WORK + entries.length * ENTRY_WORK + bytes;

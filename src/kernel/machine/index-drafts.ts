@@ -3,6 +3,7 @@
  * replicated. They only save the switch time, so replicas may differ in them.
  * @module
  */
+import type { IndexCosts } from "../protocol/costs.ts";
 import { IndexBuild } from "./index-build.ts";
 import { indexesOf } from "./table.ts";
 import type { IndexDefinition } from "./table-index.ts";
@@ -24,12 +25,22 @@ export class IndexDrafts {
   /** Set if the quota has refused the last dry run. That is tried again once the state takes less than this. */
   retryBelowBytes: number | undefined;
   #drafts: readonly Draft[] = [];
-  #building: IndexBuild | undefined;
+  #building: Draft | undefined;
   /** The version that has been tried, and whether all its indexes have drafts that follow the running tables. */
   #trial: { readonly version: number; readonly isCovered: boolean } | undefined;
 
   get bytes(): number {
-    return this.#drafts.reduce((sum, { build }) => sum + build.entries.bytes, this.#building?.bytes ?? 0);
+    return this.#drafts.reduce((sum, { build }) => sum + build.entries.bytes, this.#building?.build.bytes ?? 0);
+  }
+
+  get costs(): IndexCosts[] {
+    return this.#drafts.concat(this.#building ?? []).map(({ table, build: { name, size, bytes, progress } }) => ({
+      table,
+      name,
+      entries: size,
+      bytes,
+      built: progress,
+    }));
   }
 
   readonly source: IndexSource = (table, index) => this.#find(table, index)?.build;
@@ -103,7 +114,7 @@ export class IndexDrafts {
     const { table, build } = draft;
     const replaced = this.#find(table, build);
     // A build shares most entries with the draft that it continues.
-    if (replaced === undefined) this.#building = build;
+    if (replaced === undefined) this.#building = draft;
     try {
       while (!build.isComplete) yield step(build);
     } finally {

@@ -23,8 +23,10 @@ export interface TableInfo {
   readonly machine: string;
   /** An index is listed as `TABLE.INDEX`. Its keys are `[parts, key]`, and its rows are those of its table. */
   readonly table: string;
+  /** Absent from the answer of an older node. */
+  readonly isIndex?: boolean;
   readonly rows: number;
-  /** The memory that the quota counts. */
+  /** The memory that the quota counts. That of an index is without the rows of its table. */
   readonly bytes: number;
   /** The `typeof` of its keys. */
   readonly keyType: string;
@@ -68,9 +70,16 @@ function listedOf(machine: string, { stored, tables }: TableState): NamedRows[] 
   }));
 }
 
-function infoOf({ machine, table, rows }: NamedRows): TableInfo {
+function infoOf({ machine, table, rows, indexed }: NamedRows): TableInfo {
   const [first] = rows.scan("entries", undefined);
-  return { machine, table, rows: rows.size, bytes: rows.bytes, keyType: typeof first?.[0] };
+  return {
+    machine,
+    table,
+    isIndex: indexed !== undefined,
+    rows: rows.size,
+    bytes: rows.bytes,
+    keyType: typeof first?.[0],
+  };
 }
 
 /** Starts at the key `from`, or just after the key `after`. The table checks those keys. */

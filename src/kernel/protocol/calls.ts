@@ -5,7 +5,6 @@
  */
 import { badMessage, Reader } from "./codec/bytes.ts";
 import {
-  decodeFirstItems,
   decodeShared,
   decodeValue,
   encodeShortLived,
@@ -137,9 +136,9 @@ export function encodeAnswer(value: unknown, maxHoles: number = MAX_HOLES): Uint
   return encodeWithHoles([OK, value], maxHoles, "short");
 }
 
-/** Whether an encoded reply is a value. */
+/** Whether an encoded reply is a value. The head of so short an array takes one byte, and so does the kind of reply. */
 export function isOkReply(bytes: Uint8Array): boolean {
-  return decodeFirstItems(bytes, 1)[0] === OK;
+  return bytes[1] === OK;
 }
 
 /** @throws {ViewstampError} `BadMessage` */

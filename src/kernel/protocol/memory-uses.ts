@@ -3,7 +3,7 @@
  * it.
  * @module
  */
-import { covers, type ReadScope } from "./access.ts";
+import { covers, EVERY_NAME, type ReadScope } from "./access.ts";
 import type { NodeStatus } from "./client-messages.ts";
 import type { MemoryUse } from "./machine-memory.ts";
 
@@ -13,7 +13,15 @@ export function isReadable({ machine, queue }: MemoryUse, scope: ReadScope | und
 }
 
 export function readableStatus(status: NodeStatus, scope: ReadScope | undefined): NodeStatus {
-  return status.memory ? { ...status, memory: status.memory.filter((use) => isReadable(use, scope)) } : status;
+  if (scope === undefined) return status;
+  const { memory, costs } = status;
+  // The counts of calls tell what all of a machine's users do.
+  const mayReadAll = (machine: string): boolean => scope(machine).some((granted) => covers(granted, EVERY_NAME));
+  return {
+    ...status,
+    ...(memory && { memory: memory.filter((use) => isReadable(use, scope)) }),
+    ...(costs && { costs: costs.filter(({ machine }) => mayReadAll(machine)) }),
+  };
 }
 
 /** `uses` has the largest first. */

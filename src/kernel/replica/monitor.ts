@@ -7,6 +7,7 @@ import type { WebAccess } from "../auth/web-access.ts";
 import type { AnyMachine } from "../machine/definition.ts";
 import type { HeldVersions, ReadScope } from "../protocol/access.ts";
 import type { ClusterInfo, NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
+import type { CostMeter } from "../protocol/costs.ts";
 import type { Environment } from "../protocol/environment.ts";
 import type { Rejection } from "../protocol/hello.ts";
 import type { Gauge, MachineIntake, MachineVersion } from "../protocol/machine.ts";
@@ -68,6 +69,7 @@ export interface HttpNode {
   accept(connection: Connection): ConnectionHandler;
   readonly access: MachineIntake["access"];
   readonly exclusions: MachineIntake["exclusions"];
+  readonly denied: CostMeter["denied"];
   heldVersions(): HeldVersions;
   /** Counts a request against `maxClients`, until the returned function is called. */
   admitRequest(): (() => void) | Rejection;

@@ -116,6 +116,7 @@ export class ReplicaDriver implements RunOwner {
       accept: (connection) => this.run.accept(connection),
       access: (kind, body) => this.run.machine.access(kind, body),
       exclusions: (body, caller) => this.run.machine.exclusions(body, caller),
+      denied: (kind, body) => this.run.machine.costs.denied(kind, body),
       heldVersions: () => this.run.heldVersions,
       admitRequest: () => this.run.admitRequest(),
     };

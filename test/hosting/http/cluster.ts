@@ -1,6 +1,7 @@
 // Real nodes in this process, on loopback ports, with links that a test can cut. They have the default timeouts, so
 // a suite with several nodes runs on the paced clock, or passes longer ones.
 
+import { connect } from "../../../src/entry/client.ts";
 import { connectJobs, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { type Replica, type ReplicaOptions, startReplica } from "../../../src/hosting/setup/replica.ts";
 import { defineMachine } from "../../../src/kernel/machine/define.ts";
@@ -13,6 +14,7 @@ import { freePorts } from "../../harness/ports.ts";
 import { until } from "../../harness/until.ts";
 import { HANG_MS } from "../../harness/within.ts";
 import { afterwards } from "../../transports/recorder.ts";
+import { tracker, tracker2 } from "./tracker.ts";
 
 export class Cluster {
   readonly addresses: Record<string, string>;
@@ -24,6 +26,7 @@ export class Cluster {
   /** Nodes that start from now on report this certificate, though they serve no TLS. */
   certificate: Listener["certificate"];
   readonly #options: Partial<ReplicaOptions>;
+  readonly #storages = new Map<string, ReplicaOptions["storage"]>();
 
   constructor(addresses: Record<string, string>, options: Partial<ReplicaOptions>) {
     this.addresses = addresses;
@@ -46,11 +49,22 @@ export class Cluster {
     return Object.values(this.addresses);
   }
 
-  async start(id: string): Promise<void> {
+  async start(id: string, more: Partial<ReplicaOptions> = {}): Promise<void> {
     const own = { id, cluster: this.addresses, storage: memoryStorage(), transport: this.#transport(id) };
-    const replica = await startReplica({ ...own, machines: [kv, locks], ...this.#options });
+    this.#storages.set(id, more.storage ?? own.storage);
+    const replica = await startReplica({ ...own, machines: [kv, locks], ...this.#options, ...more });
     afterwards(() => replica.stop());
     this.replicas.set(id, replica);
+  }
+
+  /** Restarts a backup on its data with other machines, and returns its id. */
+  async deployToBackup(machines: ReplicaOptions["machines"]): Promise<string> {
+    const primary = await this.primary();
+    const id = Object.keys(this.addresses).findLast((one) => one !== primary)!;
+    await this.replicas.get(id)!.stop();
+    await this.start(id, { machines, storage: this.#storages.get(id) });
+    await this.until(id, "/readyz", /"ready":true/);
+    return id;
   }
 
   async primary(): Promise<string> {
@@ -108,16 +122,25 @@ export function seriesOf(text: string): Record<string, number> {
   );
 }
 
-/** The metrics of a primary with backups and a machine of the user's own: every metric that there is. */
+/** The metrics of a primary with backups and machines of the user's own, and of a backup's build of an index: every metric that there is. */
 export async function fullMetrics(): Promise<string> {
   const gauges = () => [{ name: "itemCount", value: 1, limit: 10 }];
   const own = defineMachine({ name: "stock", version: 1, init: () => ({}), commands: {}, queries: {}, gauges });
   const ids = ["a", "b", "c"];
-  const cluster = await Cluster.plan(ids, { machines: [kv, locks, viewstampJobs, own], suspectMs: 5_000 });
+  const machines = [kv, locks, viewstampJobs, own];
+  const cluster = await Cluster.plan(ids, { machines: [...machines, tracker], suspectMs: 5_000 });
   cluster.certificate = () => ({ expiresAt: Date.now() + 1e9, state: "valid", text: "" });
   for (const id of ids) await cluster.start(id);
   for (const id of ids) await cluster.until(id, "/readyz", /"ready":true/);
+  await using issues = await connect({ cluster: cluster.urls, machine: tracker });
+  await issues.fill(1);
   await using jobs = await connectJobs({ cluster: cluster.urls });
   await jobs.add('a "queue"\\\n', undefined);
-  return (await cluster.get(await cluster.primary(), "/metrics")).text;
+  const building = await cluster.until(
+    await cluster.deployToBackup([...machines, tracker2]),
+    "/metrics",
+    /built_ratio/,
+  );
+  const { text } = await cluster.get(await cluster.primary(), "/metrics");
+  return text + building.text.match(/^.*viewstamp_index_built_ratio.*\n/gm)!.join("");
 }

@@ -185,8 +185,8 @@ export interface MachineRow {
   readonly name: string;
   /** The running version, whose calls are listed. */
   readonly version: number;
-  /** The newest version that the serving node supports. */
-  readonly newestVersion: number;
+  /** Whether the machine has costs, which the nodes' statuses leave out for this caller. */
+  readonly hidesCosts: boolean;
   /** The estimated memory of the machine's state; absent before the first measurement. */
   readonly bytes?: number | undefined;
   readonly gauges: readonly Gauge[];

@@ -4,6 +4,7 @@
  */
 
 import { listTables, readRows } from "../../../kernel/client/admin/tables.ts";
+import { isBuiltIn } from "../../../kernel/machine/built-in.ts";
 import { definitionsOf } from "../../../kernel/machine/chain.ts";
 import type { AnyMachine } from "../../../kernel/machine/definition.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
@@ -11,10 +12,10 @@ import type { Calls, MachineRow } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
 export async function listMachines(caller: Caller): Promise<MachineRow[]> {
-  const { machines, gauges = [] } = (await caller.inspect()).status;
+  const { machines, gauges = [], costs = [] } = (await caller.inspect()).status;
   // A node that cannot answer queries still describes its machines.
   const tables = caller.may("admin") ? await listTables(caller.query.bind(caller)).catch(() => []) : [];
-  return machines.map(({ name, version, able }) => {
+  return machines.map(({ name, version }) => {
     const newest = caller.node.machines.find((one) => one.name === name);
     const definition = definitionOf(newest, version);
     const own = gauges.flatMap((gauge) =>
@@ -23,7 +24,7 @@ export async function listMachines(caller: Caller): Promise<MachineRow[]> {
     return {
       name,
       version,
-      newestVersion: able.at(-1) ?? version,
+      hidesCosts: newest !== undefined && !isBuiltIn(newest) && !costs.some(({ machine }) => machine === name),
       bytes: own.find((gauge) => gauge.name === "state_bytes")?.value,
       // A histogram's buckets are of use only to Prometheus.
       gauges: own.filter((gauge) => gauge.name !== "state_bytes" && !gauge.name.includes(".le.")),

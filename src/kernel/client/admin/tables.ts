@@ -33,9 +33,11 @@ export interface RowPage {
   readonly next: string | undefined;
   /** Whether this first page begins after `from`, because no key is `from` or begins with its parts. */
   readonly isPastKey: boolean;
+  readonly isIndex: boolean;
 }
 
-export async function readRows(ask: Ask, { machine, table, keyType }: TableInfo, search: RowSearch): Promise<RowPage> {
+export async function readRows(ask: Ask, listed: TableInfo, search: RowSearch): Promise<RowPage> {
+  const { machine, table, keyType, isIndex = false } = listed;
   const read = async (position: object): Promise<TablePage> =>
     (await ask(SYSTEM_MACHINE, "rows", { machine, table, ...position })) as TablePage;
   const after = keyOf(search.after ?? "", keyType);
@@ -49,7 +51,7 @@ export async function readRows(ask: Ask, { machine, table, keyType }: TableInfo,
     row: row && text(decodeValue(row, STATE_DEPTH)),
   }));
   const isPastKey = from !== undefined && entries.length > 0 && !isFoundBy(from, entries[0]!.key);
-  return { rows, next: hasMore ? rows.at(-1)?.key : undefined, isPastKey };
+  return { rows, next: hasMore ? rows.at(-1)?.key : undefined, isPastKey, isIndex };
 }
 
 function text(value: unknown): string {

@@ -5,6 +5,7 @@
  */
 import type { NamePattern } from "../../protocol/access.ts";
 import { calleeOf } from "../../protocol/calls.ts";
+import type { WatchCounts } from "../../protocol/costs.ts";
 import type { Asker, Exception } from "../../protocol/machine.ts";
 import type { ReplicatedState } from "../state/state.ts";
 import type { Staleness, Tracked } from "./staleness.ts";
@@ -33,6 +34,7 @@ interface Family<Member> extends Pick<Tracked, "machine" | "names"> {
   readonly text: string;
   readonly body: Uint8Array;
   readonly sharing: Sharing;
+  readonly counts: WatchCounts | undefined;
   readonly groups: Map<string, Group<Member>>;
 }
 
@@ -169,7 +171,8 @@ export class Groups<Member> {
     const { needs, reads } = this.#state.machine.access("query", body);
     const needed = needs.includes("admin") ? [] : (needs as readonly NamePattern[]);
     const names = reads?.map((name) => ({ name, isPrefix: false })) ?? needed;
-    return { machine, names, text, body, sharing: "nothing", groups: new Map() };
+    const counts = this.#state.machine.costs.watchCounts(body);
+    return { machine, names, text, body, sharing: "nothing", counts, groups: new Map() };
   }
 }
 

@@ -19,6 +19,7 @@ function primary(options = {}) {
     },
     access: () => ({ needs: [{ name: "a", isPrefix: true }] }),
     readIndex: () => undefined,
+    costs: { watchCounts: () => undefined },
     changedNames: () => {
       self.scans++;
       return self.changed;

@@ -76,7 +76,7 @@ function Dashboard({ signIn }: { readonly signIn: (credential: string) => void }
       isOffered: hasJobs,
       view: h(JobsTab, { isAdmin, query: parameters }),
     },
-    { label: "Machines", isOffered: true, view: h(MachinesTab, { query: parameters }) },
+    { label: "Machines", isOffered: true, view: h(MachinesTab, { overview, query: parameters }) },
   ].filter(({ isOffered }) => isOffered);
   const shown = tabs.find(({ label }) => label.toLowerCase() === tab) ?? tabs[0]!;
   const links = tabs.map(({ label }) =>

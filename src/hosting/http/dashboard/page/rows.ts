@@ -17,6 +17,7 @@ export function TableRows(names: { readonly machine: string; readonly table: str
   const paging = usePaging<string>("rows", from);
   const search = { ...names, from, after: paging.cursor };
   const polled = usePoll("listing", search, (call) => call("rows", search));
+  const isIndex = polled.data?.isIndex === true;
   const keyCell = ({ key }: RowText): View =>
     expander(key, key === opened, () => open(key === opened ? undefined : key));
   const detailOf = ({ key, row }: RowText): View => key === opened && row && userBlock(formattedJson(row) ?? row);
@@ -39,13 +40,14 @@ export function TableRows(names: { readonly machine: string; readonly table: str
         cell: (row: RowCells) => optionalText(row.cells.get(label)),
       })),
       ...(hasRest ? [{ label: fields.length === 0 ? "Row" : "Rest of the row", style: ".mono", cell: restCell }] : []),
-      { label: "Size", style: ".number", width: "6.5rem", cell: (row) => bytes(row.bytes) },
+      { label: isIndex ? "Row size" : "Size", style: ".number", width: "6.5rem", cell: (row) => bytes(row.bytes) },
     ];
     return table(columns, rows, ({ key }) => key, detailOf);
   };
   const path = [
     elWith("a", { href: "#machines" }, "All machines"),
     el("b", userText(`${names.machine}.${names.table}`)),
+    isIndex && badge("plain", "index"),
   ];
   const empty = from === "" ? "The table is empty." : "No row has this key or a later one.";
   const isPastKey = polled.data?.isPastKey && !polled.isLoading;

@@ -1,0 +1,38 @@
+/**
+ * The counts of one machine's commands and queries on this node.
+ * @module
+ */
+import { isOkReply } from "../../protocol/calls.ts";
+import type { WatchCounts } from "../../protocol/costs.ts";
+import type { Parts } from "../parts.ts";
+
+export class CallCounts implements WatchCounts {
+  runs = 0;
+  refusals = 0;
+  denials = 0;
+  ms = 0;
+  watchers = 0;
+  reruns = 0;
+  unchangedReruns = 0;
+
+  ran(reply: Uint8Array, ms: number): void {
+    this.runs++;
+    this.ms += ms;
+    if (!isOkReply(reply)) this.refusals++;
+  }
+}
+
+/** One machine's counts, for the names that any of its versions defines. A name that only a client knows has none. */
+export class MachineCounts {
+  readonly command: ReadonlyMap<string, CallCounts>;
+  readonly query: ReadonlyMap<string, CallCounts>;
+  /** See `CostMeter.replayThrough`. */
+  replayedThrough = 0;
+
+  constructor(chain: readonly Parts[]) {
+    const countsOf = (kind: "commands" | "queries"): Map<string, CallCounts> =>
+      new Map(chain.flatMap((parts) => Object.keys(parts[kind])).map((name) => [name, new CallCounts()]));
+    this.command = countsOf("commands");
+    this.query = countsOf("queries");
+  }
+}

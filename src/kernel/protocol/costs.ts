@@ -1,0 +1,72 @@
+/**
+ * What the calls and indexes of users' machines cost a node (docs/reference/metrics.md#your-machines). The figures are
+ * not replicated. Every name in them comes from a definition, so their number is bounded.
+ * @module
+ */
+
+/** What a command or query has cost one node since it started. */
+export interface CallCosts {
+  /** The name of the command or query. */
+  readonly name: string;
+  /** How often this node has run it. Every replica runs each command. */
+  readonly runs: number;
+  /** The runs that ended in an error. */
+  readonly refusals: number;
+  /** The calls that did not run, because the caller's rights or `allow` do not admit them. */
+  readonly denials: number;
+  /** The time of all runs, in milliseconds. */
+  readonly ms: number;
+}
+
+/** What a query has cost one node. Only a primary has watchers. */
+export interface QueryCosts extends CallCosts {
+  /** The live queries and stores that follow it now. */
+  readonly watchers: number;
+  /** The runs that brought watchers up to date. Watchers with the same input usually share one. */
+  readonly reruns: number;
+  /** The reruns that gave the same result as before. */
+  readonly unchangedReruns: number;
+}
+
+/** An index on one node. */
+export interface IndexCosts {
+  /** The field of the indexed table. */
+  readonly table: string;
+  /** The name of the index. */
+  readonly name: string;
+  /** A row may have any number of entries. */
+  readonly entries: number;
+  /** The memory of the entries, without that of the rows. */
+  readonly bytes: number;
+  /** For an index of a coming version: how much of it is built, from 0 to 1. */
+  readonly built?: number | undefined;
+}
+
+/** What a machine of the user's costs one node. The calls are those of the running version. */
+export interface MachineCosts {
+  /** The machine's name. */
+  readonly machine: string;
+  /** In the order of the definition. */
+  readonly commands: readonly CallCosts[];
+  /** In the order of the definition. */
+  readonly queries: readonly QueryCosts[];
+  /** Those of the running version, and then those that the node builds for a coming one. */
+  readonly indexes: readonly IndexCosts[];
+}
+
+/** The counts of a query that the primary's subscriptions keep. */
+export interface WatchCounts {
+  watchers: number;
+  reruns: number;
+  unchangedReruns: number;
+}
+
+/** Counts what happens outside the machines' own runs. Nothing here throws, or changes the state. */
+export interface CostMeter {
+  /** The commands up to this log index were counted before the node's start, and are only replayed. */
+  replayThrough(seqno: number): void;
+  denied(kind: "command" | "query", body: Uint8Array): void;
+  /** `undefined` unless the bytes are a query of a user's machine. */
+  watchCounts(query: Uint8Array): WatchCounts | undefined;
+  report(): MachineCosts[];
+}
