@@ -16,6 +16,11 @@ export class Pause {
     this.#maxMs = maxMs;
   }
 
+  /** Makes the pause last at least until then. */
+  extendTo(time: number): void {
+    this.nextTime = Math.max(this.nextTime, time);
+  }
+
   delay(ms: number, now: number): void {
     this.nextTime = Math.min(now + this.#maxMs, Math.max(this.nextTime, now - CREDIT_MS) + ms);
   }
