@@ -48,7 +48,8 @@ test("a small state is saved when its commands pause, and nodes that join later 
   const data = newDirectory();
   const app = await shop(data, original);
   await app.machines.shop.book(1);
-  await until("a snapshot", async () => (await verified(data).catch(() => undefined))?.summary?.base.seqno > 0);
+  const { seqno } = (await app.node.status()).viewstamp;
+  await until("a snapshot", async () => (await verified(data).catch(() => undefined))?.summary?.base.seqno >= seqno);
   const cluster = await clusterOf("a", "b", "c");
   const places = { a: afterKill(data), b: newDirectory(), c: newDirectory() };
   const [a] = await Promise.all(Object.keys(cluster).map((id) => shop(places[id], edited, { id, cluster })));
