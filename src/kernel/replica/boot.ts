@@ -34,7 +34,10 @@ export interface Booted {
 
 interface Booting {
   readonly setup: ReplicaSetup;
-  readonly machine: Pick<ObservedMachine, "supported" | "releasedMachines" | "versions" | "edits" | "history">;
+  readonly machine: Pick<
+    ObservedMachine,
+    "supported" | "releasedMachines" | "versions" | "edits" | "misfit" | "history"
+  >;
   readonly coreFactory: CoreFactory;
 }
 
@@ -50,6 +53,8 @@ export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<B
   const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
   const held = refuseHold(setup.options, stored, upgrades, machine);
   if (held !== undefined) throw held;
+  const misfit = stored.snapshot && machine.misfit();
+  if (misfit !== undefined) throw new ViewstampError("WrongMachine", `${misfit}. No data was changed`);
   if (history !== undefined) machine.history?.recall(history);
   const isNew = stored.identity === undefined;
   const durable = isNew ? { ...stored, identity } : stored;

@@ -94,4 +94,34 @@ test("a removed table blocks the switch with a message, and the old code still o
   assert.equal(await book(data, first, "c"), [0, 1, 0]);
 });
 
+test("a new field without a new version is refused, and gets its first value once the version is raised", async () => {
+  const count = (state) => ++state.last;
+  const plain = () => ({ seats: new Map() });
+  for (const before of [first.init, plain]) {
+    const data = newDirectory();
+    const after = () => ({ ...before(), last: 100, note: undefined });
+    await book(data, boxOf(1, before, Boolean), "a");
+    const refusal = await refusalOf(book(data, boxOf(1, after, count), "b"));
+    assert.match(refusal, /^WrongMachine: .*field "last".*version: 2 and since: 1/);
+    assert.equal(await book(data, boxOf(2, after, count, 1), "b"), [true, 101]);
+    const again = boxOf(2, () => ({ ...after(), more: 0 }), count, 1);
+    assert.match(await refusalOf(book(data, again, "c")), /^WrongMachine: .*field "more".*version: 3 and since: 1/);
+    assert.equal(await book(data, defineMachine({ ...again, checks: { fields: false } }), "c"), [true, 101, 102]);
+  }
+});
+
+test("a renamed table is refused instead of served as empty, and previous and migrate then keep its rows", async () => {
+  const data = newDirectory();
+  const old = defineMachine({
+    ...{ name: "box", version: 1, init: () => ({ places: new Table() }) },
+    commands: { book: command(v.string(), ({ places }, seat) => void places.set(seat, 7)) },
+    queries: { seats: query(v.undefined(), () => []) },
+  });
+  await book(data, old, "a");
+  const renamed = boxOf(2, () => ({ seats: new Table() }), Boolean, 1);
+  assert.match(await refusalOf(book(data, renamed, "b")), /^WrongMachine: .*new table "seats".*stored table "places"/);
+  const converted = defineMachine({ ...renamed, previous: old, migrate: ({ places }) => ({ seats: places }) } as never);
+  assert.equal(await book(data, converted, "b"), [7, true]);
+});
+
 test.run();

@@ -50,6 +50,16 @@ test("a switch that is blocked fails the seed with its reason", async () => {
   assert.match(report.text, 'lacks the stored table "more"');
 });
 
+test("a renamed table fails the seed with its reason", async () => {
+  const renamed = shopOf(
+    2,
+    () => 10,
+    () => ({ sales: new Table() }),
+  );
+  const report = await simulate({ machine: shopOf(3, () => 10), from: renamed, seeds: 1, workload: () => {} });
+  assert.match(report.text, 'lacks the stored table "sales"');
+});
+
 test("from must be an older definition that the edited one can run", async () => {
   const unrelated = defineMachine({ ...from, version: 2 });
   for (const [machine, old, text] of [

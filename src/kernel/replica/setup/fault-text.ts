@@ -27,4 +27,4 @@ const INDEX_ADVICE =
   ". The previous version keeps running: fix the index under the same version number, or the rows, then restart the nodes one by one";
 
 const MIGRATE_ADVICE =
-  ". The previous version keeps running: fix migrate under the same version number, then restart the nodes one by one";
+  ". The previous version keeps running: fix the definition under the same version number, then restart the nodes one by one";

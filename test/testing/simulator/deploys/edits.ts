@@ -35,8 +35,10 @@ export function generateBuilds(random: Random, branches: boolean): Build[] {
     const before = builds.at(-1);
     const version = before.version + random.pick([1, 1, 3]);
     const made = left.splice(0, random.pick([1, 1, 2, 5])).map((edit) => [edit, version]);
-    const dropsTable = count === 1 && base.hasTables && random.chance(0.1);
-    builds.push({ ...base, version, edits: { ...before.edits, ...Object.fromEntries(made) }, dropsTable });
+    const edits = { ...before.edits, ...Object.fromEntries(made) };
+    // A file that also adds a table looks like a rename, with which no node starts.
+    const dropsTable = count === 1 && base.hasTables && random.chance(0.1) && !("table" in edits);
+    builds.push({ ...base, version, edits, dropsTable });
   }
   return builds;
 }

@@ -1,0 +1,31 @@
+/**
+ * Finds the edits of `init` after which handlers would give wrong results on a stored state, instead of failing.
+ * @module
+ */
+import { ORIGIN } from "../../protocol/view.ts";
+import { standsIn } from "../chain.ts";
+import { missingFields } from "../new-fields.ts";
+import { declaredFields } from "../state.ts";
+import { tableNames } from "../table-state.ts";
+import type { MachineInstance } from "./instance.ts";
+
+/** The edit, and the way on. A machine with its own `snapshot` decides in `restore` what its state has. */
+export function misfitOf(machine: MachineInstance): string | undefined {
+  const { name, parts, chain, isUsers, rules } = machine;
+  if (!isUsers || parts.snapshot !== undefined) return undefined;
+  const empty = declaredFields(parts, machine.building(rules, { date: () => 0, viewstamp: ORIGIN }));
+  const tables = tableNames(empty);
+  const missing = missingFields(empty, machine.view());
+  if (standsIn(parts)) {
+    // The switch is blocked, so handlers would use the empty table for good, beside the one that has the rows.
+    const added = missing.find((field) => tables.includes(field));
+    const removed = machine.tables?.names.find((table) => !tables.includes(table));
+    if (added === undefined || removed === undefined) return undefined;
+    return `init of machine "${name}" has the new table "${added}", and lacks the stored table "${removed}". Put that back, or use previous and migrate to rename or delete it`;
+  }
+  // A handler fails on a missing table, but computes with a missing field.
+  const field = missing.find((field) => !tables.includes(field));
+  if (field === undefined || parts !== chain.at(-1) || parts.checks?.fields === false) return undefined;
+  const since = chain.find(({ writtenFor }) => writtenFor === parts.version) ?? parts;
+  return `init of machine "${name}" has the field "${field}", which the stored state lacks. To add it, write version: ${parts.version + 1} and since: ${since.version}. If the state is meant to lack it, add checks: { fields: false } to the machine`;
+}
