@@ -9,7 +9,7 @@ import { DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE, type Page, type PageRequest } from ".
 import type { QueryStore, StoreSnapshot } from "./contract.ts";
 import { Handlers } from "./handlers.ts";
 import type { Patch } from "./session/members.ts";
-import { withPartsOf } from "./shared-parts.ts";
+import { withoutChanging, withPartsOf } from "./shared-parts.ts";
 import { environmentOf, PATCHED_THROUGH, type StoreOptions } from "./store.ts";
 
 /** What a paged store knows. */
@@ -144,12 +144,20 @@ class List {
     if (sources.length === this.#sources.length && sources.every((one, at) => one === this.#sources[at]))
       return this.#snapshot;
     this.#sources = sources;
-    const [patches, ...pages] = sources.map(({ value }) => value);
+    const [anchor, ...pages] = sources.map(({ value }) => value);
+    const patches = (anchor?.items ?? []) as Patch[];
     const isCut = pages.some((page) => page?.isCut);
-    if (patches === undefined || pages.includes(undefined)) this.#whole = undefined;
-    else if (!isCut) this.#whole = { items: pages.flatMap((page) => page!.items), next: pages.at(-1)!.next };
     const old = this.#snapshot;
-    const patched = this.#whole && (patches!.items as Patch[]).reduce(this.#patched, this.#whole.items);
+    if (anchor === undefined || pages.includes(undefined)) this.#whole = undefined;
+    else if (!isCut) {
+      // A patch may look for a row that the view has by its identity, whichever page holds it by now.
+      const known = patches.length === 0 ? old.value : this.#whole?.items;
+      const items = pages.flatMap((page) => page!.items);
+      this.#whole = { items: withPartsOf(known, items) as unknown[], next: pages.at(-1)!.next };
+    }
+    let patched: unknown = this.#whole?.items;
+    if (patched !== undefined && patches.length > 0)
+      patched = withoutChanging(patched, (items) => patches.reduce(this.#patched, items));
     const snapshot: PagedSnapshot<unknown> = {
       value: withPartsOf(old.value, patched) as unknown[] | undefined,
       error: sources.find(({ error }) => error !== undefined)?.error,

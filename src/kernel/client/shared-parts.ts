@@ -6,6 +6,7 @@ import { encodeValue } from "../protocol/codec/values.ts";
 import { unlessThrown } from "../util/unless-thrown.ts";
 
 type Fields = Record<string, unknown>;
+type Entry = readonly [key: unknown, field: unknown];
 
 /** Equal values have equal texts. A value that cannot be encoded has none. */
 export function textOf(value: unknown): string | undefined {
@@ -53,6 +54,48 @@ export function withPartsOf(old: unknown, next: unknown): unknown {
   };
   // Only a patch can make a cycle, which overflows the stack.
   return unlessThrown(() => share(old, next)) ?? next;
+}
+
+/**
+ * Returns what `patch` makes of `value`. If it changes that in place, the changes go to a copy, because they would
+ * outlast their command, and no view would notice them. It gets no copy at first, so that it can find a row by identity.
+ */
+export function withoutChanging(value: unknown, patch: (value: unknown) => unknown): unknown {
+  const saved = new Map<unknown, Entry[]>();
+  const save = (part: unknown): void => {
+    const entries = saved.has(part) ? undefined : entriesOf(part);
+    if (entries === undefined) return;
+    saved.set(part, entries);
+    for (const [, field] of entries) save(field);
+  };
+  save(value);
+  const patched = patch(value);
+  const changed = [...saved].filter(([part, old]) => {
+    const now = entriesOf(part)!;
+    return (
+      now.length !== old.length || now.some(([key, field], at) => key !== old[at]![0] || !Object.is(field, old[at]![1]))
+    );
+  });
+  if (changed.length === 0) return patched;
+  const copy = unlessThrown(() => structuredClone(patched));
+  for (const [part, entries] of changed) refill(part as object, entries);
+  return copy ?? value;
+}
+
+function entriesOf(part: unknown): Entry[] | undefined {
+  if (part instanceof Map || part instanceof Set) return [...part.entries()];
+  return hasFields(part) ? Object.entries(part) : undefined;
+}
+
+function refill(part: object, entries: readonly Entry[]): void {
+  if (part instanceof Map || part instanceof Set) {
+    part.clear();
+    for (const [key, field] of entries) part instanceof Map ? part.set(key, field) : part.add(key);
+    return;
+  }
+  if (Array.isArray(part)) part.length = 0;
+  for (const name of Object.keys(part)) Reflect.deleteProperty(part, name);
+  Object.defineProperties(part, Object.getOwnPropertyDescriptors(Object.fromEntries(entries)));
 }
 
 function hasFields(value: unknown): value is Fields {

@@ -119,10 +119,25 @@ class Page {
 
   /** The patch changes no order, so it means the same on the list and on its reference. */
   mark(client, input) {
-    const marked = (rows) =>
-      rows.map((row) => (row.id === input.id ? { ...row, marks: [...row.marks, input.mark] } : row));
-    const optimistic = (update) =>
-      [this.#all, ...this.views.map(({ store }) => store)].forEach((store) => void update(store, marked));
+    const marked = (rows) => {
+      if (input.id % 2 === 0)
+        return rows.map((row) => (row.id === input.id ? { ...row, marks: [...row.marks, input.mark] } : row));
+      // The mistake of changing the argument.
+      for (const row of new Set(rows)) if (row.id === input.id) row.marks = [...row.marks, input.mark];
+      return rows;
+    };
+    const optimistic = (update) => {
+      for (const { name, store } of [{ store: this.#all }, ...this.views]) {
+        let last = new Map();
+        update(store, (rows) => {
+          const now = new Map(rows.filter(({ marks }) => marks.length === 0).map((row) => [JSON.stringify(row), row]));
+          if (name !== "tagged" && now.entries().some(([text, row]) => (last.get(text) ?? row) !== row))
+            this.#notes.faults.push(`${name}: a row has lost its identity for a patch`);
+          last = now;
+          return marked(rows);
+        });
+      }
+    };
     const sent = client.mark(input, { optimistic });
     if (this.views.some(({ store }) => store.getSnapshot().value?.some(({ marks }) => marks.includes(input.mark))))
       this.#notes.patched++;
@@ -248,6 +263,19 @@ virtualTest("a feed that grows at the top stays live, and follows few pages howe
   assert.ok(followed <= 10, `${followed} pages`);
   leave();
   assert.is(followed, 0);
+});
+
+virtualTest("a patch finds a row of the view by its identity, also after loadMore", async () => {
+  await using app = await filled(6);
+  const store = listOf(app.machines.shelf, "ranked", 3);
+  store.subscribe(() => {});
+  await settled(store).then(store.loadMore);
+  await settled(store);
+  const [gone, ...others] = store.getSnapshot().value;
+  const optimistic = (update) => update(store, (rows) => rows.filter((row) => row !== gone));
+  const sent = app.machines.shelf.write([[gone.id, null]], { optimistic });
+  assert.equal(store.getSnapshot().value, others);
+  await sent;
 });
 
 virtualTest("a removed member loses the whole list", async () => {

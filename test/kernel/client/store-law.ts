@@ -120,8 +120,14 @@ class Page {
     const guess = { ...row, losses: this.losses, state: "sent" };
     const optimistic = (update) => {
       this.guesses.push(guess);
-      for (const { column, store } of this.views)
-        if (row.to.includes(column)) update(store, (rows) => [{ at: 0, id: row.id }, ...rows]);
+      // Every third patch makes the mistake of changing its argument.
+      const isInPlace = this.guesses.length % 3 === 0;
+      const patch = (old) => {
+        const rows = isInPlace ? old : [...old];
+        rows.unshift({ at: 0, id: row.id });
+        return rows;
+      };
+      for (const { column, store } of this.views) if (row.to.includes(column)) update(store, patch);
     };
     const sent = this.write(row, { ...options, optimistic });
     for (const { column, store } of this.views) {

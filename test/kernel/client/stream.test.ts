@@ -1,4 +1,5 @@
 // The limits of a client's stream: slow queries, large results, slow readers, outages, refusals and older primaries.
+import { isDeepStrictEqual } from "node:util";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import {
@@ -297,6 +298,35 @@ test("a store without listeners keeps the patch of a command that its result lac
   listen([store]);
   await store.sync();
   assert.is(store.getSnapshot().value, 0);
+});
+
+test("a patch that changes its argument shows like any other, and leaves the result as it was", async () => {
+  const resultOf = () => ({ rows: [{ id: 1 }, { id: 2 }], map: new Map([[1, { id: 1 }]]), set: new Set([1]) });
+  const queries = { shapes: query(v.undefined(), resultOf) };
+  await using app = await openTest({ machines: [defineMachine({ ...counter, queries })] });
+  const page = app.machines.counter;
+  const store = page.shapes.store();
+  const shown = [];
+  store.subscribe(({ value }) => shown.push(structuredClone(value)));
+  await store.sync();
+  const first = store.getSnapshot().value;
+  for (const change of [
+    ({ rows }) => rows.push({ id: 3 }),
+    ({ rows }) => rows.reverse(),
+    ({ rows }) => (rows[0].isDone = true),
+    ({ rows }) => delete rows[1].id,
+    ({ map }) => map.set(2, {}),
+    ({ map }) => map.get(1).id++,
+    ({ set }) => set.clear(),
+  ]) {
+    const patch = (old) => {
+      change(old);
+      return old;
+    };
+    shown.length = 0;
+    assert.is(await codeOf(page.add("bad", { optimistic: (update) => update(store, patch) })), "NO");
+    assert.ok(isDeepStrictEqual([first, shown], [resultOf(), [patch(resultOf()), resultOf()]]), String(change));
+  }
 });
 
 test("a mistake in optimistic rejects the call, and changes nothing", async () => {
