@@ -5,7 +5,7 @@
  */
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { checkOption, refuseUnknown } from "../protocol/option-checks.ts";
-import { DEFAULT_PAGE_SIZE, MAX_PAGE_SIZE, type Page, type PageRequest } from "../protocol/page.ts";
+import { DEFAULT_PAGE_SIZE, INVALID_PAGE, MAX_PAGE_SIZE, type Page, type PageRequest } from "../protocol/page.ts";
 import type { QueryStore, StoreSnapshot } from "./contract.ts";
 import { Handlers } from "./handlers.ts";
 import type { Patch } from "./session/members.ts";
@@ -212,6 +212,9 @@ class List {
 
   /** Splits the pages that have grown, joins those that have shrunk, and adds one that is wanted. */
   #betterParts(): Part[] | undefined {
+    // A deploy has changed the list's order, so it begins again.
+    const isOutdated = ({ store }: Part): boolean => Object(store.getSnapshot().error).code === INVALID_PAGE;
+    if (this.#shown.length > 1 && this.#shown.some(isOutdated)) return [this.#part({})];
     const parts: Part[] = [];
     /** The length of the last part, if the next may join it. */
     let joinable = Infinity;

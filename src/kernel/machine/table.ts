@@ -373,7 +373,7 @@ function entryArgument(entries: Rows, cursor: unknown, what: string): AnyKey | u
   return fitting(entries, entry, "cursor", what);
 }
 
-/** Tells the option `ON_ENTRY`, if there is one, the cursor of each entry that the scan reaches. */
+/** Tells the option `ON_ENTRY`, if there is one, the cursor of each entry that the scan reaches, and its direction. */
 function reported<Found extends [key: AnyKey, row: Packed, entry?: AnyKey]>(
   scan: IteratorObject<Found, undefined>,
   options: object | undefined,
@@ -382,7 +382,7 @@ function reported<Found extends [key: AnyKey, row: Packed, entry?: AnyKey]>(
   if (report === undefined) return scan;
   return scan.map((found) => {
     const [key, , entry] = found;
-    report(entry === undefined ? key : [...partsIn(entry), key]);
+    report(entry === undefined ? key : [...partsIn(entry), key], Reflect.get(options!, "reverse") === true);
     return found;
   });
 }

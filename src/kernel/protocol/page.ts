@@ -5,6 +5,8 @@
 
 export const MAX_PAGE_SIZE = 1000;
 export const DEFAULT_PAGE_SIZE = 50;
+/** The code with which `pageOf` refuses a request. */
+export const INVALID_PAGE = "InvalidPage";
 
 /** The field `page` of the query's input. A cursor is the `next` of an earlier result. */
 export interface PageRequest {

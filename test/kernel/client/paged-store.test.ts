@@ -35,6 +35,14 @@ const LISTS = {
   ],
 };
 
+/** The orders that one query has in turn. */
+const DEPLOYS = [
+  (rows, range) => rows.by(byRank, [], range),
+  (rows, range) => rows.by(byRank, [], { ...range, reverse: true }),
+  (rows, range) => rows.between(0, 99, { ...range, reverse: true }),
+  (rows, range) => rows.by(byRank, [], range),
+];
+
 const shelf = defineMachine({
   name: "shelf",
   version: 1,
@@ -56,6 +64,7 @@ const shelf = defineMachine({
       },
       { allow: "anyone" },
     ),
+    deploy: command(v.undefined(), ({ members }) => void members.set(String(members.size), true), { allow: "server" }),
     expel: command(v.string(), ({ members }, name) => members.delete(name), { allow: "server" }),
   },
   queries: {
@@ -64,6 +73,12 @@ const shelf = defineMachine({
       v.object({ name: v.string(), page: v.any() }),
       ({ rows }, { name, page }) => pageOf(page, (range) => LISTS[name][0](rows, range).map(([, row]) => row)),
       { allow: ({ members }, _input, ctx) => members.has(ctx.subject) },
+    ),
+    deployed: query(
+      v.any(),
+      ({ rows, members }, { page }) =>
+        pageOf(page, (range) => DEPLOYS[members.size - 1](rows, range).map(([id]) => id)),
+      { allow: "anyone" },
     ),
     unranged: query(v.any(), ({ rows }, { page }) => pageOf(page, () => rows.values()), { allow: "anyone" }),
     sorted: query(v.any(), ({ rows }, { page }) => pageOf(page, (range) => [...rows.by(byRank, [], range)].sort()), {
@@ -278,6 +293,23 @@ virtualTest("a patch finds a row of the view by its identity, also after loadMor
   await sent;
 });
 
+virtualTest("a list begins again when its query gets another direction or another kind of position", async () => {
+  await using app = await filled(10);
+  const store = pagedStore(app.machines.shelf.deployed, {}, { pageSize: 2 });
+  let wanted = Array.from({ length: 10 }, (_, id) => id);
+  const shown = [];
+  store.subscribe(({ isLive, value }) => isLive && shown.push(value));
+  for (const isReversed of [true, true, false]) {
+    for (let pages = 1; pages < 4; pages++) await settled(store).then(store.loadMore);
+    await settled(store);
+    assert.equal(shown.splice(0).at(-1), wanted.slice(0, 8));
+    await app.machines.shelf.deploy();
+    await settled(store);
+    wanted = wanted.toSorted((a, b) => (isReversed ? b - a : a - b));
+    assert.equal(shown, [wanted.slice(0, 2)]);
+  }
+});
+
 virtualTest("a removed member loses the whole list", async () => {
   await using app = await filled(20);
   const store = listOf(app.machines.shelf, "ranked", 3);
@@ -296,7 +328,7 @@ virtualTest("a caller without a store follows next, and bad requests and scans a
   const first = await ask({ size: 4 });
   const second = await ask({ size: 4, after: first.next });
   assert.equal([[...first.items, ...second.items], second.next], [await client.all(), undefined]);
-  for (const page of [null, 4, { size: -1 }, { size: 1001 }, { size: "4" }])
+  for (const page of [null, 4, { size: -1 }, { size: 1001 }, { size: "4" }, { after: 4 }, { after: [["4", 4], false] }])
     assert.is(await ask(page).catch(({ code }) => code), "InvalidPage");
   for (const name of ["unranged", "sorted"])
     assert.match(await client[name]({ page: {} }).catch(String), "pageOf needs a scan");
