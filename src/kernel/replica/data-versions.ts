@@ -70,7 +70,7 @@ export function refuseHold(
   const stored = [promised, ...logged].reduce(newestOfBoth, durable.snapshot === undefined ? origin : restored);
   const edited = edits.find(({ name, version }) => versionOf(stored, name) > 0 && versionOf(stored, name) < version);
   if (edited !== undefined && !hasFeature(stored, "edits")) {
-    const text = `machine "${edited.name}" has since, which needs feature level ${FEATURE_LEVELS.edits}, but this data is still held at level ${featureLevel(stored)} so that you can roll viewstamp back. No data was changed. To end that time, start with upgradeAfterMs: 0 (--upgrade-after 0); in a cluster, deploy that option with the unedited machine first. Or keep the old definition as previous`;
+    const text = `machine "${edited.name}" has since, which needs feature level ${FEATURE_LEVELS.edits}, but this data is still held at level ${featureLevel(stored)} so that you can roll back to the previous release. No data was changed. To end that time, start with upgradeAfterMs: 0 (--upgrade-after 0); in a cluster, deploy that option with the unedited machine first. Or keep the old definition as previous`;
     return new ViewstampError("InvalidOptions", text, { data: { option: "upgradeAfterMs" } });
   }
   const isOld = ({ name, version }: MachineVersion): boolean =>
