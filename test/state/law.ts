@@ -70,7 +70,9 @@ export class Law {
     checkNothingThrown(replica);
     if (call) this.#checkReply(entry, call, reply);
     const restored = this.#twin.execute(entry);
-    if (!isLocal(entry, call)) same(outcome, restored, () => "the outcome on a restored replica");
+    const own = this.#isTickWaiting && { deadline: undefined };
+    if (!isLocal(entry, call))
+      same({ ...outcome, ...own }, { ...restored, ...own }, () => "the outcome on a restored replica");
     this.#compare("the account", ({ machine }) => machine.memory.counted());
     checkWaking(replica, entry);
     checkStarts(replica, entry);
@@ -82,6 +84,11 @@ export class Law {
     if (isChosen || isEager || entry.kind === "upgrade") this.checkRestore();
     return outcome;
   };
+
+  /** Only a process that has tried a tick knows that it waits for a queue. A restored one asks for the tick again. */
+  get #isTickWaiting(): boolean {
+    return this.replica.router.users.some(({ ticks }) => ticks.hasMetFullQueue);
+  }
 
   get isExempt(): boolean {
     return this.fault !== undefined && this.replica.router.find(this.fault.machine).version <= this.fault.lastVersion;
@@ -106,7 +113,8 @@ export class Law {
   #restoreTwin(chunks: Uint8Array[]): void {
     this.#twin.restore(chunks);
     this.#compare("the state, with its indexes,", contentOf);
-    this.#compare("the report", (one) => reportOf(one, this.last!));
+    const own = this.#isTickWaiting && { problem: undefined };
+    this.#compare("the report", (one) => ({ ...reportOf(one, this.last!), ...own }));
     // A released fault may have deleted rows, which no migration brings back.
     if (this.fault === undefined) checkJobs(this.#twin);
   }
