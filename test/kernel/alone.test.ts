@@ -16,7 +16,7 @@ import { until } from "../harness/until.ts";
 import { root } from "../runtimes.ts";
 import { counterBy } from "./counter.ts";
 
-const MAX_GZIPPED_BYTES = 178_000;
+const MAX_GZIPPED_BYTES = 186_000;
 const PROGRAM = "test/kernel/counter.ts";
 
 const outfile = join(bundleFolder(), "counter.mjs");

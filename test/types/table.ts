@@ -130,10 +130,10 @@ compiles("an index gets the key, and a generator's entries have their parts", ()
   defineMachine({ ...bank, indexes: { accounts: { bare } } });
 
   const { accounts } = init();
-  const [named] = accounts.by(byName, ["ada"]).toArray();
-  yes<Same<typeof named, [string, ReadonlyRow<Account>] | undefined>>();
-  const [tagged] = accounts.by(byTag, ["gold"], { after: ["gold", 3, "ada"] }).toArray();
-  yes<Same<typeof tagged, [string, ReadonlyRow<Account>, readonly [string, number]] | undefined>>();
+  const named = accounts.by(byName, ["ada"]).toArray();
+  yes<Same<typeof named, [string, ReadonlyRow<Account>][]>>();
+  const tagged = accounts.by(byTag, ["gold"], { after: ["gold", 3, "ada"] }).toArray();
+  yes<Same<typeof tagged, [string, ReadonlyRow<Account>, readonly [string, number]][]>>();
   // @ts-expect-error
   accounts.by(byTag, [5]);
 });

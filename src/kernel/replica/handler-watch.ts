@@ -20,7 +20,8 @@ const REMEDIES: Readonly<Record<MachineWork, string>> = {
   restore: IN_SLICES,
   migrate: "keep large state in tables, and convert their rows in later commands",
 };
-const STARVED = "this is viewstamp's own code, so give the node more CPU or memory, or raise suspectMs on all nodes (above 1000, raise the clients' sessionTtlMs first)";
+const STARVED =
+  "this is viewstamp's own code, so give the node more CPU or memory, or raise suspectMs on all nodes (above 1000, raise the clients' sessionTtlMs first)";
 
 const OF_ENTRIES: ReadonlySet<MachineWork> = new Set(["command", "tick", "sessionEnded"]);
 

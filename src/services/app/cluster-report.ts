@@ -190,7 +190,8 @@ export function lostMajority({ serving, nodes }: Findings): string[] {
 /** What happens at each limit, and what to do. A gauge that is not listed here is still reported. */
 const atLimit: Readonly<Record<string, string>> = {
   sessions: "new sessions are refused; close idle clients, or raise the heap limit and --max-sessions",
-  subscriptions: "new watches and live queries are refused; end unused ones, or raise the heap limit and --max-subscriptions",
+  subscriptions:
+    "new watches and live queries are refused; end unused ones, or raise the heap limit and --max-subscriptions",
   state_bytes:
     "writes that grow the state are refused; delete data, or raise the memory, and with it --max-state-bytes if it is set",
   backlog_bytes: "new jobs are refused; add workers, cancel jobs, or retry or prune failed ones",
@@ -198,7 +199,8 @@ const atLimit: Readonly<Record<string, string>> = {
   begun_bytes: "a job that stores another step fails; store less in steps, or raise the memory",
   lock_bytes: "new locks and leases are refused; release some, or delete other data",
   retained_reply_bytes: "new commands wait until clients acknowledge their replies; see --max-retained-reply-bytes",
-  clients: "new clients are refused; close idle clients, or raise the heap limit, the open file limit and --max-clients",
+  clients:
+    "new clients are refused; close idle clients, or raise the heap limit, the open file limit and --max-clients",
   "locks.once_claims": "new runOnce keys are refused until older claims expire",
 };
 

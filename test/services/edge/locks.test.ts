@@ -4,6 +4,7 @@ import { type EdgeLock, edgeClient } from "../../../src/entry/edge.ts";
 import { systemClock } from "../../../src/kernel/time/clock.ts";
 import { PendingAcks } from "../../../src/services/edge/acks.ts";
 import { ClusterChoice } from "../../../src/services/edge/cluster-choice.ts";
+import { credentialsOf } from "../../../src/services/edge/credential.ts";
 import { requestLock } from "../../../src/services/edge/locks.ts";
 import { Requests } from "../../../src/services/edge/requests.ts";
 import { Traffic } from "../../../src/services/edge/traffic.ts";
@@ -28,7 +29,7 @@ function requestWithClocks(cluster: Cluster, clocks: object, ttlMs: number, call
   const traffic = new Traffic(environment.now, PATIENT.silenceMs);
   const settings = {
     urls,
-    credential: "",
+    credentials: credentialsOf(""),
     timeoutMs: 30_000,
     ...PATIENT,
     fetch: send,

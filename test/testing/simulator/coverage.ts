@@ -121,7 +121,17 @@ const RAREST: readonly string[] = [
  */
 const NEVER: readonly string[] = ["path badSnapshotChunk", "path duplicateRecognised"];
 
-export const KNOWN_PATHS: readonly string[] = [...OF_LATER_SEEDS, ...REQUIRED, ...RARER, ...RAREST, ...NEVER]
+/** A campaign deploys no edit. The search in `deploys` does. */
+const OF_DEPLOYS: readonly string[] = ["path editDiffers"];
+
+export const KNOWN_PATHS: readonly string[] = [
+  ...OF_LATER_SEEDS,
+  ...REQUIRED,
+  ...RARER,
+  ...RAREST,
+  ...NEVER,
+  ...OF_DEPLOYS,
+]
   .filter((kind) => kind.startsWith("path "))
   .map((kind) => kind.slice("path ".length));
 

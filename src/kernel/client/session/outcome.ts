@@ -19,7 +19,10 @@ const REWORDINGS: readonly Rewording[] = [
   [/^the machine threw something other than a MachineError.*/, THREW_SOMETHING],
   [/^the bytes are no call of a machine$/, "the request is not a valid machine call"],
   [/^the cluster runs no machine (.*)/, "the cluster does not run a machine named $1"],
-  [/^the reply has more than (\d+) bytes$/, "the reply is larger than $1 bytes; return less, such as one page at a time"],
+  [
+    /^the reply has more than (\d+) bytes$/,
+    "the reply is larger than $1 bytes; return less, such as one page at a time",
+  ],
   [/: the schema's "([^"]*)" refuses it$/, ': the value fails the "$1" check of the schema'],
   [
     /^(the cluster runs version \d+ of machine .*), this call is of version (\d+):.*/,
