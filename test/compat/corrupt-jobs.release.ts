@@ -15,7 +15,7 @@ import { fileStorage } from "../../src/kernel/storage/file.ts";
 import { systemEnvironment as environment } from "../../src/kernel/time/environment.ts";
 import { PATIENT_CLIENT } from "../harness/patient.ts";
 import { until } from "../harness/until.ts";
-import { HANG_MS } from "../harness/within.ts";
+import { HANG_MS, within } from "../harness/within.ts";
 import type { Loose } from "../services/jobs/support.ts";
 import { loadArchive, unpack } from "./archive.ts";
 import { inMemory, restoreDate, setDate } from "./surroundings.ts";
@@ -114,11 +114,12 @@ test("the upgrade repairs a cluster whose backup has diverged", async () => {
 
 test("a node that 0.5.0 no longer serves names the cause, and the remedy works", async () => {
   using data = unpacked(unserved);
-  const warnings: string[] = [];
-  const refusing = await data.start("a", { observer: ({ text = "" }) => warnings.push(text) });
-  const text = await until("the warning", () =>
-    warnings.find((one) => one.includes("the cluster serves nothing")),
-  ).finally(() => refusing.stop());
+  const stopped = data.start("a", { observer() {} }).then(
+    ({ stopped }) => stopped,
+    (error) => error,
+  );
+  const { code, message: text } = await within("the node stops", stopped);
+  assert.is(code, "Diverged");
   assert.match(text, /children in their parent's queue.*0\.5\.0/);
   const acceptResultsThrough = Number(/--accept-results-through (\d+)/.exec(text)![1]);
   await using node = await data.start("a", { acceptResultsThrough });
