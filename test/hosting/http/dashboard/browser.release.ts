@@ -511,7 +511,7 @@ inBrowser("works in a cluster without the lock and kv machines", async () => {
   await page.getByText("stock v1").waitFor();
   assert.equal(await page.locator("nav a").allTextContents(), ["Overview", "Sessions", "Machines"]);
   await tab(page, "Machines");
-  await page.getByRole("region", { name: "stock" }).getByText("version 1").waitFor();
+  await page.getByRole("region", { name: "stock" }).getByText("running version 1").waitFor();
   await tab(page, "Sessions");
   await page.getByText("No session is open.").waitFor();
 });
