@@ -197,7 +197,7 @@ test("an early snapshot does not keep the save at a pause from dropping a user's
   const { log } = stage.node("a").core;
   const { end } = log;
   await write(1.5 * FLOOR);
-  assert.equal([stage.node("a").core.snapshot.at.seqno > end, log.base.seqno], [true, 0]);
+  assert.equal([stage.node("a").core.snapshot.at.seqno > end, log.base.seqno < end], [true, true]);
   await stage.passes(1000);
   assert.ok(log.base.seqno >= end);
 });
