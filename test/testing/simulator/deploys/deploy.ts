@@ -52,6 +52,8 @@ class Run {
   /** The build, from 1, that all nodes run in the end. */
   readonly #last: number;
   readonly #shoppers: Shoppers;
+  /** The old primaries whose last results went unchecked. Each reports a difference when it returns. */
+  readonly #mayReport = new Set<string>();
   /** The last primary that has been active, and the processes of its members. */
   #served: { node: SimNode; build: number; at: number; members: unknown[] } | undefined;
 
@@ -135,6 +137,7 @@ class Run {
     if (served === undefined) return;
     if (members.some((node) => node === served.node || served.members.includes(node.host.proc))) return;
     this.kinds.add("last moments unchecked");
+    this.#mayReport.add(served.node.id);
     this.#shoppers.forgetSince(served.at - LAST_MOMENTS_MS);
   }
 
@@ -229,7 +232,8 @@ class Run {
   /** What `status --wait` waits for, except that this operator goes on although a switch is blocked. */
   get #reasonsToWait(): readonly string[] {
     const answers = this.cluster.nodes.map(({ id, url, core }) => {
-      const status = (core as unknown as Core | undefined)?.status();
+      let status = (core as unknown as Core | undefined)?.status();
+      if (status?.divergence?.repaired && this.#mayReport.has(id)) status = { ...status, divergence: undefined };
       const isBlocked = status?.trouble.startsWith("it cannot upgrade") && this.#builds.at(-1).dropsTable;
       return {
         id,

@@ -15,4 +15,8 @@ test("generated edits are deployed with stops, kills and rollbacks", async () =>
     assert.ok(seen.has(kind), `no seed had: ${kind}`);
 });
 
+test("an old primary that reports the unchecked last moments does not hold up the deploy", async () => {
+  assert.is((await deploy(820_006)).failure, undefined);
+});
+
 test.run();
