@@ -135,6 +135,8 @@ class Page {
       if (row.to.includes(column) && value !== undefined && value[0]?.id !== row.id)
         this.#notes.faults.push(`the patch of ${row.id} does not show at once`);
     }
+    // Identity is kept from one value to the next, and a store without a listener would change unseen.
+    this.look();
     try {
       this.look(await sent);
     } catch (error) {
