@@ -1,6 +1,6 @@
 // The law of paged stores: whenever a page looks, a live one shows the beginning of its list, each entry once and in
 // order, at the position and with the patches of the client's other stores. `hasMore` says whether the list goes on.
-// PAGE_SEEDS sets the number of simulated clusters, and VIEWSTAMP_SEED the first seed.
+// PAGE_SEEDS sets the number of simulated clusters, PAGE_ROUNDS the length of each run, and VIEWSTAMP_SEED the first seed.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -192,7 +192,7 @@ test("the law holds in simulated clusters, through reconnects, failovers and oth
     firstSeed: SEED,
     seeds: Number(process.env["PAGE_SEEDS"] ?? sample(2, 20)),
     clients: 2,
-    rounds: 10,
+    rounds: Number(process.env["PAGE_ROUNDS"] ?? 10),
     workload,
     notes: newNotes,
     check({ notes }) {
