@@ -62,7 +62,12 @@ test("--subject and --visitor make a command or query as that caller, and never 
   saysOnly(await call("desk.sign", "--visitor"), 9, /visitor|user/);
   for (const caller of [["--subject", "ann"], ["--visitor"]])
     saysOnly(await call("desk.settle", ...caller), 9, /only the server may/);
-  saysOnly(await callAs("desk:write:*", "desk.sign", "--subject", "bob"), 9, /admin|every right/);
+  for (const name of ["desk.sign", "desk.mine"])
+    saysOnly(
+      await callAs("desk:write:*", name, "--subject", "bob"),
+      9,
+      /^viewstamp: desk\.\w+ was refused: [^;]*admin[^;]*$/,
+    );
 });
 
 test("an empty or invalid subject is refused", async () => {

@@ -131,6 +131,7 @@ async function queryOrCommand(core: ClientCore, wanted: Call): Promise<unknown> 
 /** If both attempts were forbidden, the kind of the call is unknown, and so is the right that is missing. */
 function bothRefusals(asQuery: ViewstampError, asCommand: unknown): unknown {
   if (asQuery.code !== "Forbidden" || !hasCode(asCommand, "Forbidden")) return asCommand;
+  if (asQuery.message === asCommand.message) return asCommand;
   return new ViewstampError("Forbidden", `as a query: ${asQuery.message}; as a command: ${asCommand.message}`);
 }
 
