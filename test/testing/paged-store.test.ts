@@ -4,12 +4,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, pagedStore, pageOf, query, Table } from "../../../mod.ts";
-import { openTest } from "../../../src/entry/testing.ts";
-import { simulate } from "../../../src/testing/simulator/simulate.ts";
-import { Random } from "../../../src/testing/simulator/world/random.ts";
-import { SEED, sample } from "../../harness/seeds.ts";
-import { sleep, test as virtualTest } from "../../harness/virtual-time.ts";
+import { command, defineMachine, pagedStore, pageOf, query, Table } from "../../mod.ts";
+import { openTest } from "../../src/entry/testing.ts";
+import { simulate } from "../../src/testing/simulator/simulate.ts";
+import { Random } from "../../src/testing/simulator/world/random.ts";
+import { SEED, sample } from "../harness/seeds.ts";
+import { sleep, test as virtualTest } from "../harness/virtual-time.ts";
 
 const byRank = (row) => [row.rank];
 function* byTag(row) {
