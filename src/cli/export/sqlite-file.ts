@@ -15,7 +15,7 @@ import { existingDirectory } from "../commands/log.ts";
 import { UsageError } from "../exit-codes.ts";
 import { syncBackupDirectory } from "../offline/backup.ts";
 
-/** Whoever can read the export can read all data, as with a backup. */
+/** Like a backup, an export shows all data to any user with access to its file. */
 const MODE = 0o600;
 
 /** @throws {UsageError} unless a new database can have this name */
