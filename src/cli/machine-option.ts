@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { builtInMachines, isNamedIn, machinesIn, type UserMachines } from "../hosting/host/machines.ts";
-import type { AnyMachine } from "../kernel/machine/definition.ts";
+import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import type { Arguments } from "./arguments.ts";
 import { UsageError } from "./exit-codes.ts";
 import type { OptionSpec } from "./option-spec.ts";

@@ -15,7 +15,7 @@ import { APP_OPTION_NAMES, type AppOptions, makeApp } from "../hosting/setup/app
 import { environmentSource, originsBehind, withEnvironment } from "../hosting/setup/app-environment.ts";
 import { withVariablesNamed } from "../hosting/setup/blame.ts";
 import { readTls } from "../hosting/setup/setting-source.ts";
-import type { AnyMachine } from "../kernel/machine/definition.ts";
+import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import { invalidOption, refuseUnknown } from "../kernel/protocol/option-checks.ts";
 import type { App } from "../services/app/app.ts";
 import type { UntypedQueues } from "../services/jobs/client/types.ts";

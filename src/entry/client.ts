@@ -23,7 +23,7 @@ import {
 } from "../kernel/client/connect.ts";
 import type { NamedMachine } from "../kernel/client/named-machine.ts";
 import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../kernel/client/options.ts";
-import type { AnyMachine } from "../kernel/machine/definition.ts";
+import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import { refuseUnknown } from "../kernel/protocol/option-checks.ts";
 import type { Transport } from "../kernel/protocol/transport.ts";
 import { systemEnvironment, warn } from "../kernel/time/environment.ts";

@@ -6,7 +6,7 @@
 import { type MemoryNetwork, memory, memoryNetwork } from "../../transports/memory.ts";
 import type { MachineClient, MachinesClient } from "../kernel/client/connect.ts";
 import type { ClientTuning } from "../kernel/client/options.ts";
-import type { AnyMachine } from "../kernel/machine/definition.ts";
+import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import type { NodeStatus } from "../kernel/protocol/client-messages.ts";
 import type { Timer } from "../kernel/protocol/environment.ts";
 import { ViewstampError } from "../kernel/protocol/errors.ts";

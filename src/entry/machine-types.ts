@@ -2,7 +2,7 @@
  * The types that a machine's definition refers to. Each entry point that takes or exports a machine exports them.
  * @module
  */
-export type * from "../kernel/machine/definition.ts";
+export type * from "../kernel/machine/definitions/definition.ts";
 export type {
   IsIdentifier,
   KnownKeys,
@@ -11,6 +11,6 @@ export type {
   RESERVED_NAMES,
   Refused,
   ReservedName,
-} from "../kernel/machine/names.ts";
+} from "../kernel/machine/definitions/names.ts";
 export type { SessionId } from "../kernel/protocol/session.ts";
 export type { Viewstamp } from "../kernel/protocol/view.ts";

@@ -4,7 +4,7 @@
  */
 
 import type { AppNode, OpenOptions } from "../hosting/setup/open-options.ts";
-import type { AnyMachine } from "../kernel/machine/definition.ts";
+import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import { rethrowTyped } from "../kernel/protocol/permission-errors.ts";
 import type { App } from "../services/app/app.ts";
 import type { UntypedQueues } from "../services/jobs/client/types.ts";

@@ -18,8 +18,8 @@ import { AcceptedWrites } from "../kernel/client/accepted-writes.ts";
 import { typedClient } from "../kernel/client/connect.ts";
 import { PromiseClient } from "../kernel/client/core.ts";
 import { numbersOf } from "../kernel/client/options.ts";
-import { checkMachines } from "../kernel/machine/combine.ts";
-import type { AnyMachine } from "../kernel/machine/definition.ts";
+import { checkMachines } from "../kernel/machine/definitions/combine.ts";
+import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import { Combination } from "../kernel/machine/replicated.ts";
 import {
   checkNumber,
@@ -34,7 +34,7 @@ import { systemEnvironment, warn } from "../kernel/time/environment.ts";
 import { printable } from "../kernel/util/printable.ts";
 import { type App, appOn, calledMachines, reservedSlots } from "../services/app/app.ts";
 import { CLIENT_SERVICES } from "../services/app/services.ts";
-import { withSystem } from "../services/gateway/assembly.ts";
+import { withSystem } from "../services/assembly/machines.ts";
 import { runningJobs } from "../services/jobs/client/client.ts";
 import type { UntypedQueues } from "../services/jobs/client/types.ts";
 import { viewstampJobs } from "../services/jobs/machine/machine.ts";

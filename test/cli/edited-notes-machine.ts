@@ -1,6 +1,6 @@
 // The notes machine after its handler was edited without a new version.
 import * as v from "valibot";
-import { command, defineMachine } from "../../src/kernel/machine/define.ts";
+import { command, defineMachine } from "../../src/kernel/machine/definitions/define.ts";
 
 export default defineMachine({
   name: "notes",

@@ -12,7 +12,7 @@ import { BackupEncoder } from "../../src/cli/offline/backup.ts";
 import { withoutSystem } from "../../src/kernel/protocol/machine-versions.ts";
 import { SessionTable } from "../../src/kernel/rsm/state/sessions.ts";
 import { chunksOfState } from "../../src/kernel/rsm/state/state-chunks.ts";
-import { withSystem } from "../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../src/services/assembly/machines.ts";
 import { kv } from "../../src/services/kv/machine.ts";
 import { locks } from "../../src/services/locks/machine/machine.ts";
 import { needing, POSIX } from "../harness/needs.ts";

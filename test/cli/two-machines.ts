@@ -1,6 +1,6 @@
 // A module with a default export and another machine.
 import * as v from "valibot";
-import { command, defineMachine } from "../../src/kernel/machine/define.ts";
+import { command, defineMachine } from "../../src/kernel/machine/definitions/define.ts";
 
 const counter = (name) =>
   defineMachine({

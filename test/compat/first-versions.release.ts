@@ -3,7 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { replicated } from "../../src/kernel/machine/replicated.ts";
-import { withSystem } from "../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../src/services/assembly/machines.ts";
 import { kv } from "../../src/services/kv/machine.ts";
 import { locks } from "../../src/services/locks/machine/machine.ts";
 import { Replica } from "../services/jobs/support.ts";

@@ -1,6 +1,6 @@
 // A machine for `--machine`, which the first release does not have.
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../src/kernel/machine/definitions/define.ts";
 import { MachineError } from "../../src/kernel/protocol/errors.ts";
 
 export default defineMachine({

@@ -162,7 +162,7 @@ export async function apiOf(folder: string): Promise<Loose> {
     "mod.ts",
     "src/kernel/machine/replicated.ts",
     "src/kernel/rsm/state/state.ts",
-    "src/services/gateway/assembly.ts",
+    "src/services/assembly/machines.ts",
     "src/kernel/protocol/machine-versions.ts",
   ];
   const stdin = {

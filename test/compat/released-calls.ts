@@ -1,6 +1,6 @@
 // The calls of the built-in machines, as pin-calls.ts records them and released-calls.test.ts compares them.
 import { join } from "node:path";
-import { chainOf } from "../../src/kernel/machine/chain.ts";
+import { chainOf } from "../../src/kernel/machine/definitions/chain.ts";
 import { root } from "../runtimes.ts";
 
 export const RELEASED_CALLS = join(root, "test/compat/released-calls.json");

@@ -5,7 +5,7 @@ import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import { replicated } from "../../src/kernel/machine/replicated.ts";
 import { NEWEST_FEATURE_LEVEL } from "../../src/kernel/protocol/machine-versions.ts";
 import { ReplicatedState } from "../../src/kernel/rsm/state/state.ts";
-import { withSystem } from "../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../src/services/assembly/machines.ts";
 import { describe, Replica } from "../state/replica.ts";
 import { comparable, digestOf, runsIn } from "./recorded-log.ts";
 

@@ -1,8 +1,8 @@
 // A machine in two versions: the second keeps its state in another shape, has a command more, and says that it is
 // another.
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../src/kernel/machine/define.ts";
-import type { Command, Machine, Query } from "../../src/kernel/machine/definition.ts";
+import { command, defineMachine, query } from "../../src/kernel/machine/definitions/define.ts";
+import type { Command, Machine, Query } from "../../src/kernel/machine/definitions/definition.ts";
 
 type First = Map<string, number>;
 type Second = { readonly sums: Map<string, number>; readonly log: string[] };

@@ -1,5 +1,5 @@
-import { indexesOf, rowsOf } from "../../src/kernel/machine/table.ts";
-import { tableNames } from "../../src/kernel/machine/table-state.ts";
+import { indexesOf, rowsOf } from "../../src/kernel/machine/tables/table.ts";
+import { tableNames } from "../../src/kernel/machine/tables/table-state.ts";
 
 /** The digest of each table of the running machines, followed by those of its indexes. A recorded log pins this form. */
 export function tableDigests(machine): unknown[] {

@@ -1,7 +1,7 @@
 // A machine that shows whether something was lost or done twice: its sums are exact.
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../src/kernel/machine/define.ts";
-import type { Command, Machine, Query } from "../../src/kernel/machine/definition.ts";
+import { command, defineMachine, query } from "../../src/kernel/machine/definitions/define.ts";
+import type { Command, Machine, Query } from "../../src/kernel/machine/definitions/definition.ts";
 
 type Sums = Map<string, number>;
 type Addition = { readonly name: string; readonly by: number };

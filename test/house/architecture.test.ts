@@ -24,7 +24,7 @@ imports("goes one way through the core", () => {
   assert.ok(breaks("src/kernel/paxos/acceptor.ts", "../rsm/log.ts"));
   assert.ok(breaks("src/kernel/protocol/view.ts", "../paxos/ballot.ts"));
   assert.ok(breaks("src/kernel/rsm/log.ts", "../replica/replica.ts"));
-  assert.ok(breaks("src/kernel/config/views.ts", "../machine/define.ts"));
+  assert.ok(breaks("src/kernel/config/views.ts", "../machine/definitions/define.ts"));
 });
 
 imports("keeps the edges apart", () => {
@@ -50,8 +50,8 @@ imports("lets a folder of src import only from the rows below it", () => {
 });
 
 imports("lets only dependencies in, and sockets only into their transport", () => {
-  assert.not(breaks("src/kernel/machine/define.ts", "valibot"));
-  assert.ok(breaks("src/kernel/machine/define.ts", "typescript"));
+  assert.not(breaks("src/kernel/machine/definitions/define.ts", "valibot"));
+  assert.ok(breaks("src/kernel/machine/definitions/define.ts", "typescript"));
   assert.ok(breaks("src/kernel/client/session/session.ts", "ws"));
   assert.not(breaks("transports/websocket/listen.ts", "ws"));
 });

@@ -153,7 +153,7 @@ const CLAIMS = {
     says`its worker's close | ${src("services/jobs/client/timeouts")("stragglerMs")} |`,
     says`its worker's close | ${jobs("KEPT_KEY_MS")} |`,
 
-    says`besides its tables | ${src("kernel/machine/table-state")("MAX_FIELD_BYTES")} together`,
+    says`besides its tables | ${src("kernel/machine/tables/table-state")("MAX_FIELD_BYTES")} together`,
     says`| nesting of a row or state | ${values("STATE_DEPTH")} levels`,
     says`| nesting of a call, reply or notice | ${values("MAX_DEPTH")} levels`,
     says`| empty slots of arrays | ${values("MAX_HOLES")} in an input, ${src("kernel/util/holes")("MAX_KEPT_HOLES")} in`,

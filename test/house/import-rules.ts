@@ -35,11 +35,12 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   locks: ["protocol", "machine", "client", "common", "quota"],
   kv: ["protocol", "machine", "client", "common"],
   commit: ["protocol", "machine", "client", "locks", "kv", "jobs"],
-  gateway: ["protocol", "machine", "locks", "jobs", "commit", "quota", "kv"],
+  gateway: ["protocol", "machine", "locks", "jobs", "commit"],
+  assembly: ["protocol", "machine", "quota", "locks", "kv", "jobs", "commit", "gateway"],
   // The type of `job.commit` names locks and keys.
   jobs: ["protocol", "machine", "client", "common", "locks", "kv", "quota"],
-  app: ["protocol", "machine", "client", "commit", "gateway", "locks", "kv", "jobs"],
-  testing: ["protocol", "machine", "client", "gateway", "locks", "kv", "jobs", "app"],
+  app: ["protocol", "machine", "client", "commit", "assembly", "locks", "kv", "jobs"],
+  testing: ["protocol", "machine", "client", "assembly", "locks", "kv", "jobs", "app"],
   auth: ["protocol"],
   channels: ["protocol", "client", "kv"],
   // Each adapter is an entry point, and takes the real clock from `setup`.
@@ -49,6 +50,7 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
     "protocol",
     "machine",
     "gateway",
+    "assembly",
     "commit",
     "client",
     "locks",

@@ -4,7 +4,7 @@ import { importsOf, lineOf, type Source, walk } from "./source.ts";
 /** Deterministic code. */
 const core = [
   /^src\/kernel\/(util|protocol|paxos|config|quota|rsm|machine)\//,
-  /^src\/services\/gateway\//,
+  /^src\/services\/(gateway|assembly)\//,
   /^src\/services\/kv\/(?!client\/)/,
   /^src\/services\/commit\/(?!client\.ts)/,
   /^src\/services\/(locks|jobs)\/machine\//,
@@ -14,7 +14,7 @@ const core = [
 /** Code that may wait and read clocks. A path in neither list is an error, so that no new folder escapes the check. */
 const outsideCore = [
   // These replace the host's globals while a user's handler runs, and compute nothing from them.
-  /^src\/kernel\/machine\/(handler-globals|kept-globals|running-handler)\.ts$/,
+  /^src\/kernel\/machine\/handlers\/(globals|captured-globals|running-handler)\.ts$/,
   // Every runtime of a node has `Buffer`.
   /^src\/kernel\/util\/buffers\.ts$/,
   /^mod\.ts$/,
@@ -84,12 +84,12 @@ function isContract({ path }: Source, node: ts.Node): boolean {
 const carriesDates = [
   "src/kernel/protocol/codec/values.ts",
   "src/kernel/protocol/hold-text.ts",
-  "src/kernel/machine/carried.ts",
-  "src/kernel/machine/definition.ts",
+  "src/kernel/machine/definitions/carried.ts",
+  "src/kernel/machine/definitions/definition.ts",
   "src/services/jobs/machine/outbox.ts",
   "src/kernel/machine/plain/data.ts",
   "src/kernel/machine/plain/leaf-guard.ts",
-  "src/kernel/machine/table.ts",
+  "src/kernel/machine/tables/table.ts",
 ];
 
 /** Dates are values that the codec carries, and a clock only when no moment is given. */

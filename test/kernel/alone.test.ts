@@ -48,7 +48,7 @@ test("the bundle has only the kernel, the memory transport, valibot and the ciph
 test("a node of the kernel stays within its size", async () => {
   const files = [
     "src/kernel/replica/launch",
-    "src/kernel/machine/define",
+    "src/kernel/machine/definitions/define",
     "src/kernel/storage/memory",
     "transports/memory",
   ];

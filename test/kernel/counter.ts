@@ -2,7 +2,7 @@
 import * as v from "valibot";
 import { downloadState } from "../../src/kernel/client/admin/backup.ts";
 import { connectClient } from "../../src/kernel/client/connect.ts";
-import { command, defineMachine, query } from "../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../src/kernel/machine/definitions/define.ts";
 import { launch } from "../../src/kernel/replica/launch.ts";
 import { memoryStorage } from "../../src/kernel/storage/memory.ts";
 import { systemEnvironment } from "../../src/kernel/time/environment.ts";

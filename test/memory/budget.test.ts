@@ -1,7 +1,7 @@
 // The budget for bytes outside the heap.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { defineMachine } from "../../src/kernel/machine/define.ts";
+import { defineMachine } from "../../src/kernel/machine/definitions/define.ts";
 import { measureValue } from "../../src/kernel/protocol/machine-memory.ts";
 import { coreOptionsOf } from "../../src/kernel/replica/setup/core-options.ts";
 import { Slice } from "../../src/kernel/rsm/scheduler.ts";

@@ -5,8 +5,8 @@ import { builtInMachines } from "../../src/hosting/host/machines.ts";
 import { replicated } from "../../src/kernel/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../src/kernel/protocol/calls.ts";
 import { versionOf } from "../../src/kernel/protocol/machine-versions.ts";
+import { withSystem } from "../../src/services/assembly/machines.ts";
 import { COMMIT_LEVELS } from "../../src/services/commit/levels.ts";
-import { withSystem } from "../../src/services/gateway/assembly.ts";
 
 /**
  * Short inputs cost most in rows and indexes, and long ones in copies and decoded values. `mixed` chooses each time.

@@ -1,7 +1,7 @@
 // A table takes about the memory that the quota counts for it, in whichever order its keys arrive.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { pack, Rows } from "../../src/kernel/machine/table-rows.ts";
+import { pack, Rows } from "../../src/kernel/machine/tables/rows.ts";
 import { encodeValue } from "../../src/kernel/protocol/codec/values.ts";
 import { collectGarbage } from "../harness/garbage.ts";
 

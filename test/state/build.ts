@@ -3,7 +3,7 @@ import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import { hasTodaysLayout, inLayoutOf } from "../compat/layout.ts";
+import { hasKernel, inLayoutOf } from "../compat/layout.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { root } from "../runtimes.ts";
 import { SMALL_LIMITS } from "./small-limits.ts";
@@ -20,12 +20,12 @@ const ENTRY = `
   export { commitSchema } from "./src/services/commit/executor.ts";
   export { jobCallSchema } from "./src/services/commit/job-call.ts";
   export { GATEWAY_MACHINE, gatewaySchemas } from "./src/services/gateway/calls.ts";
-  export { withSystem } from "./src/services/gateway/assembly.ts";
+  export { withSystem } from "./src/services/assembly/machines.ts";
   export { Journal } from "./src/services/jobs/machine/journal/journal.ts";
   export { keyOf } from "./src/services/jobs/machine/state/rows.ts";
   export { freeSlotsOf, nextJob } from "./src/services/jobs/machine/workers/starting.ts";
   export { storeOf } from "./src/services/kv/state.ts";
-  export { command, defineMachine } from "./src/kernel/machine/define.ts";
+  export { command, defineMachine } from "./src/kernel/machine/definitions/define.ts";
   export { replicated } from "./src/kernel/machine/replicated.ts";
   export { MachineError } from "./src/kernel/protocol/errors.ts";
 `;
@@ -57,7 +57,7 @@ export async function buildOf(folder = root, edit = (text: string) => text, limi
   copyFileSync(outfile, smallFile);
   const load = async (file: string) => ({
     file,
-    hasOpaqueTicks: hasTodaysLayout(folder),
+    hasOpaqueTicks: hasKernel(folder),
     ...(await import(pathToFileURL(file).href)),
   });
   return { ...(await load(outfile)), small: await load(smallFile), lowered };

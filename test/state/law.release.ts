@@ -1,7 +1,7 @@
 // More runs than `.ci/run` has time for, and proof that runs find the faults that were once missed.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { chainOf } from "../../src/kernel/machine/chain.ts";
+import { chainOf } from "../../src/kernel/machine/definitions/chain.ts";
 import { buildOf } from "./build.ts";
 import { check } from "./check.ts";
 import { Inputs } from "./inputs.ts";

@@ -1,7 +1,7 @@
 // A machine's state is its snapshot (docs/internals/contributing.md#the-state-law). A replica executes a log beside a
 // twin, which is again and again restored from the replica's snapshot.
 
-import { tryDecodeCall } from "../../src/kernel/machine/interceptor.ts";
+import { tryDecodeCall } from "../../src/kernel/machine/contracts/interceptor.ts";
 import { decodeReply } from "../../src/kernel/protocol/calls.ts";
 import { JobMemory } from "../../src/services/jobs/admission/job-memory.ts";
 import { Random } from "../../src/testing/simulator/world/random.ts";

@@ -1,5 +1,5 @@
 // A run: the log that one seed generates.
-import { chainOf } from "../../src/kernel/machine/chain.ts";
+import { chainOf } from "../../src/kernel/machine/definitions/chain.ts";
 import type { Loose } from "../services/jobs/support.ts";
 import { jobCalls } from "./calls/jobs.ts";
 import { kvCalls } from "./calls/kv.ts";

@@ -1,7 +1,7 @@
 // Reads the calls and their valibot schemas from the machines' definitions.
 
 import * as v from "valibot";
-import { chainOf } from "../../src/kernel/machine/chain.ts";
+import { chainOf } from "../../src/kernel/machine/definitions/chain.ts";
 import { COMMIT_LEVELS } from "../../src/services/commit/levels.ts";
 import type { Random } from "../../src/testing/simulator/world/random.ts";
 import type { Loose } from "../services/jobs/support.ts";

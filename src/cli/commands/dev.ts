@@ -9,7 +9,7 @@ import { refuseLostSecret } from "../../hosting/setup/lost-secret.ts";
 import { resolveSetup } from "../../hosting/setup/replica-setup.ts";
 import { readSettings } from "../../hosting/setup/settings.ts";
 import { hostUptime } from "../../hosting/setup/uptime.ts";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import type { ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { TuningOptions } from "../../kernel/protocol/options.ts";
 import type { NodeId } from "../../kernel/protocol/view.ts";

@@ -10,7 +10,7 @@ import { replicated } from "../../kernel/machine/replicated.ts";
 import { withoutSystem } from "../../kernel/protocol/machine-versions.ts";
 import { CORE_DEFAULTS } from "../../kernel/protocol/options.ts";
 import { Corruption } from "../../kernel/storage/errors.ts";
-import { withSystem } from "../../services/gateway/assembly.ts";
+import { withSystem } from "../../services/assembly/machines.ts";
 import type { Arguments } from "../arguments.ts";
 import { compressionText } from "../backup/compression.ts";
 import {

@@ -5,7 +5,7 @@
 
 import { type Ask, listTables, readRows } from "../../kernel/client/admin/tables.ts";
 import { startCore } from "../../kernel/client/core.ts";
-import type { TableInfo } from "../../kernel/machine/table-listing.ts";
+import type { TableInfo } from "../../kernel/machine/tables/listing.ts";
 import { systemEnvironment } from "../../kernel/time/environment.ts";
 import { CLIENT_SERVICES } from "../../services/app/services.ts";
 import type { Arguments } from "../arguments.ts";

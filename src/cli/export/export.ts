@@ -4,13 +4,13 @@
  */
 import { dirname, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
-import { chainOf } from "../../kernel/machine/chain.ts";
+import { chainOf } from "../../kernel/machine/definitions/chain.ts";
 import { type Restorable, SnapshotRestoration } from "../../kernel/machine/snapshot.ts";
 import { SYSTEM_MACHINE, withoutSystem } from "../../kernel/protocol/machine-versions.ts";
 import { StateRestoration } from "../../kernel/rsm/state/state-chunks.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
 import { runAsync } from "../../kernel/storage/steps.ts";
-import { systemOfServices } from "../../services/gateway/system.ts";
+import { systemOfServices } from "../../services/assembly/system.ts";
 import type { Arguments } from "../arguments.ts";
 import { exitCode } from "../exit-codes.ts";
 import { interruptible } from "../interruption.ts";

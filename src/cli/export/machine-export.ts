@@ -3,8 +3,8 @@
  * SQLite as they arrive.
  * @module
  */
-import type { Key } from "../../kernel/machine/table-keys.ts";
-import { isTablesFormat } from "../../kernel/machine/table-state.ts";
+import type { Key } from "../../kernel/machine/tables/keys.ts";
+import { isTablesFormat } from "../../kernel/machine/tables/table-state.ts";
 import { badMessage, Reader } from "../../kernel/protocol/codec/bytes.ts";
 import { decodeStored } from "../../kernel/protocol/codec/stored.ts";
 import { readValue } from "../../kernel/protocol/codec/values.ts";

@@ -5,7 +5,7 @@
  */
 import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
 import { toJson } from "../../kernel/client/http/json.ts";
-import type { Key, KeyPart } from "../../kernel/machine/table-keys.ts";
+import type { Key, KeyPart } from "../../kernel/machine/tables/keys.ts";
 import type { KvEntry } from "../../services/kv/values.ts";
 
 const CATALOG = "viewstamp_tables";

@@ -4,7 +4,7 @@
  */
 
 import { inspect } from "node:util";
-import { tryDecodeCall } from "../../kernel/machine/interceptor.ts";
+import { tryDecodeCall } from "../../kernel/machine/contracts/interceptor.ts";
 import type { Ballot } from "../../kernel/protocol/ballot.ts";
 import { seedIn } from "../../kernel/protocol/codec/seed-body.ts";
 import type { Entry } from "../../kernel/protocol/entry.ts";

@@ -20,7 +20,7 @@ import {
   slowText,
   whyNoView,
 } from "../../services/app/cluster-report.ts";
-import { largestUseText, THRESHOLDS } from "../../services/gateway/use-texts.ts";
+import { largestUseText, THRESHOLDS } from "../../services/assembly/use-texts.ts";
 import { columns } from "./table.ts";
 import type { Style } from "./terminal.ts";
 

@@ -6,7 +6,7 @@
 import { statSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import type { ReplicaEvent } from "../../kernel/replica/contract.ts";
 import { unlessThrown } from "../../kernel/util/unless-thrown.ts";
 import type { App, AppHooks } from "../../services/app/app.ts";

@@ -3,9 +3,9 @@
  * @module
  */
 
-import { isMachine } from "../../kernel/machine/define.ts";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
-import { wrapKeptGlobals } from "../../kernel/machine/kept-globals.ts";
+import { isMachine } from "../../kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
+import { wrapKeptGlobals } from "../../kernel/machine/handlers/captured-globals.ts";
 import type { MachineVersion } from "../../kernel/protocol/machine.ts";
 import { viewstampJobs } from "../../services/jobs/machine/machine.ts";
 import { kv } from "../../services/kv/machine.ts";

@@ -8,7 +8,7 @@ import type { NodeStatus } from "../../kernel/protocol/client-messages.ts";
 import type { MachineVersion } from "../../kernel/protocol/machine.ts";
 import { coreMemoryDefaults } from "../../kernel/replica/setup/memory-defaults.ts";
 import type { Guard } from "../../kernel/storage/file/secured.ts";
-import { THRESHOLDS } from "../../services/gateway/use-texts.ts";
+import { THRESHOLDS } from "../../services/assembly/use-texts.ts";
 import type { NodeSettings } from "./contract.ts";
 import { guardOf, keeps } from "./guard.ts";
 import { listenAddress } from "./placement.ts";

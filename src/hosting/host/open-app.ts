@@ -6,7 +6,7 @@
 import { inspect } from "node:util";
 import { workerData } from "node:worker_threads";
 import { webSocket } from "../../../transports/websocket.ts";
-import { noteSchemasOf } from "../../kernel/machine/asynchronous-input.ts";
+import { noteSchemasOf } from "../../kernel/machine/checks/asynchronous-input.ts";
 import { invalidOption } from "../../kernel/protocol/option-checks.ts";
 import { systemEnvironment } from "../../kernel/time/environment.ts";
 import { type AppHooks, calledMachines } from "../../services/app/app.ts";

@@ -11,7 +11,7 @@ import type { SessionChange } from "../../kernel/client/contract.ts";
 import { startCore } from "../../kernel/client/core.ts";
 import { DEFAULT_GRACE_MS } from "../../kernel/client/last-writes.ts";
 import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../../kernel/client/options.ts";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import type { ViewstampError } from "../../kernel/protocol/errors.ts";
 import { invalidOption, refuseUnknown } from "../../kernel/protocol/option-checks.ts";
 import type { Transport } from "../../kernel/protocol/transport.ts";

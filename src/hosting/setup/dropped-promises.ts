@@ -3,9 +3,9 @@
  * that is made during a parse is marked as handled.
  * @module
  */
-import { mayMakePromise } from "../../kernel/machine/asynchronous-input.ts";
-import type { Schema } from "../../kernel/machine/definition.ts";
-import { guardParsing } from "../../kernel/machine/input.ts";
+import { mayMakePromise } from "../../kernel/machine/checks/asynchronous-input.ts";
+import { guardParsing } from "../../kernel/machine/checks/input.ts";
+import type { Schema } from "../../kernel/machine/definitions/definition.ts";
 
 /** Bun's `promiseHooks` throw, and a browser has none. */
 export function ignoreDroppedPromises(): void {

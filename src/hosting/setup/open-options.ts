@@ -3,7 +3,7 @@
  * @module
  */
 import type { WebSocketOptions } from "../../../transports/websocket/options.ts";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import type { TuningOptions } from "../../kernel/protocol/options.ts";
 import type { ReplicaEvent } from "../../kernel/replica/contract.ts";
 import type { AppOptions } from "./app-client.ts";

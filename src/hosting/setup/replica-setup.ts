@@ -7,7 +7,7 @@ import type { ReplicaSetup } from "../../kernel/replica/contract.ts";
 import type { Host } from "../../kernel/replica/setup/host.ts";
 import type { ReplicaOptions } from "../../kernel/replica/setup/options.ts";
 import { setupOn } from "../../kernel/replica/setup/resolve.ts";
-import { assemble } from "../../services/gateway/assembly.ts";
+import { assemble } from "../../services/assembly/machines.ts";
 import { deadBufferCollector } from "./dead-buffers.ts";
 import { heapLimitBytes, memoryLimitBytes } from "./heap-limit.ts";
 import type { Platform } from "./platform.ts";

@@ -2,7 +2,7 @@
  * Lets `job.call` send the command of a typed client inside another call.
  * @module
  */
-import type { Signature } from "../machine/signature.ts";
+import type { Signature } from "../machine/definitions/signature.ts";
 import type { ClientCore } from "./contract.ts";
 
 /** A registered symbol, because the client may come from another copy of the package. */

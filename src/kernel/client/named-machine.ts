@@ -3,9 +3,9 @@
  * @module
  */
 
-import type { AnyMachine, Schema } from "../machine/definition.ts";
-import { checkName } from "../machine/names.ts";
-import type { Signature } from "../machine/signature.ts";
+import type { AnyMachine, Schema } from "../machine/definitions/definition.ts";
+import { checkName } from "../machine/definitions/names.ts";
+import type { Signature } from "../machine/definitions/signature.ts";
 import { checkOption, invalidOption } from "../protocol/option-checks.ts";
 
 /** Any one member of a union. */

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { ClientParts } from "../machine/definition.ts";
+import type { ClientParts } from "../machine/definitions/definition.ts";
 import type { MachineVersion } from "../protocol/machine.ts";
 import type { Examples } from "./argument-checks.ts";
 

@@ -4,8 +4,8 @@
  */
 import { calleeOf } from "../protocol/calls.ts";
 import type { CallCosts, CostMeter, IndexCosts, MachineCosts, WatchCounts } from "../protocol/costs.ts";
-import type { CallKind } from "./access.ts";
-import type { Reached } from "./interceptor.ts";
+import type { Reached } from "./contracts/interceptor.ts";
+import type { CallKind } from "./definitions/access.ts";
 import type { Router } from "./router.ts";
 import type { CallCounts } from "./runner/counts.ts";
 import type { MachineRunner } from "./runner.ts";

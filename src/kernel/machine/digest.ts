@@ -7,10 +7,10 @@ import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";
 import type { MachineDigester, SupportedVersions } from "../protocol/machine.ts";
 import { crc32 } from "../util/crc32.ts";
 import { indexesIfHoles } from "../util/holes.ts";
-import type { HandlerRules } from "./handler-rules.ts";
+import type { HandlerRules } from "./handlers/rules.ts";
 import { SnapshotRestoration } from "./snapshot.ts";
-import { isIndexHead } from "./table-restoration.ts";
-import { isTablesFormat } from "./table-state.ts";
+import { isIndexHead } from "./tables/restoration.ts";
+import { isTablesFormat } from "./tables/table-state.ts";
 
 export function digester(supported: readonly SupportedVersions[]): MachineDigester {
   const digests = new Map<string, number>();

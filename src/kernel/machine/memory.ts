@@ -16,11 +16,11 @@ import {
 } from "../protocol/machine-memory.ts";
 import { featureLevel, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { SessionId } from "../protocol/session.ts";
-import { tryDecodeCall } from "./interceptor.ts";
+import { tryDecodeCall } from "./contracts/interceptor.ts";
+import type { QuotaSource, Services } from "./contracts/services.ts";
 import { GUARD_BYTES, PlainState } from "./plain/plain-state.ts";
 import type { Router } from "./router.ts";
 import { measureState } from "./runner/gauges.ts";
-import type { QuotaSource, Services } from "./services.ts";
 
 const LISTED_QUEUES = 5;
 

@@ -15,8 +15,8 @@ import { decodeStored } from "../protocol/codec/stored.ts";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
 import { type CheckedRestoration, MAX_CHUNK_BYTES, type MachineVersion, type Stopwatch } from "../protocol/machine.ts";
 import { type Build, cannotRun, canRun, featureLevel } from "../protocol/machine-versions.ts";
-import { type HandlerRules, rulesAt } from "./handler-rules.ts";
-import type { EncodedRestoration } from "./parts.ts";
+import type { EncodedRestoration } from "./definitions/parts.ts";
+import { type HandlerRules, rulesAt } from "./handlers/rules.ts";
 
 const FORMAT = 1;
 const HEAD = 0;

@@ -7,9 +7,9 @@
 import type { MachineVersion } from "../protocol/machine.ts";
 import { NEWEST_FEATURE_LEVEL, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { ROLLBACK_FLOOR } from "../protocol/release.ts";
-import { defineMachine } from "./define.ts";
-import type { AnyMachine, MachineParts } from "./definition.ts";
-import { NO_SERVICES, type Services } from "./services.ts";
+import { NO_SERVICES, type Services } from "./contracts/services.ts";
+import { defineMachine } from "./definitions/define.ts";
+import type { AnyMachine, MachineParts } from "./definitions/definition.ts";
 
 export interface SystemMachine extends AnyMachine, Services {}
 

@@ -7,9 +7,9 @@
 import { calleeOf } from "../protocol/calls.ts";
 import type { TickingMachines, TickNeed } from "../protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
-import { tryDecodeCall } from "./interceptor.ts";
+import { tryDecodeCall } from "./contracts/interceptor.ts";
+import type { Services } from "./contracts/services.ts";
 import type { Router } from "./router.ts";
-import type { Services } from "./services.ts";
 
 const NONE: readonly string[] = [];
 

@@ -4,7 +4,7 @@
  */
 import type { Security } from "../auth/security.ts";
 import type { WebAccess } from "../auth/web-access.ts";
-import type { AnyMachine } from "../machine/definition.ts";
+import type { AnyMachine } from "../machine/definitions/definition.ts";
 import type { HeldVersions, ReadScope } from "../protocol/access.ts";
 import type { ClusterInfo, NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
 import type { CostMeter } from "../protocol/costs.ts";

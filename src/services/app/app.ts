@@ -5,8 +5,8 @@
 import { type MachineClient, typedClient } from "../../kernel/client/connect.ts";
 import type { CallOptions, ClientCore } from "../../kernel/client/contract.ts";
 import type { CalledMachine } from "../../kernel/client/service.ts";
-import { isMachine } from "../../kernel/machine/define.ts";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
+import { isMachine } from "../../kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import { checkOption, invalidOption } from "../../kernel/protocol/option-checks.ts";
 import { commit } from "../commit/client.ts";
 import { commitOf, JobClient, type JobClientSetup } from "../jobs/client/client.ts";

@@ -12,7 +12,7 @@ import type { Gauge } from "../../kernel/protocol/machine.ts";
 import { sizeText } from "../../kernel/protocol/memory-uses.ts";
 import { type Divergence, KEPT_GLOBALS_ADVICE, suspectsText } from "../../kernel/protocol/results.ts";
 import type { NodeId } from "../../kernel/protocol/view.ts";
-import { largestUseText, THRESHOLDS } from "../gateway/use-texts.ts";
+import { largestUseText, THRESHOLDS } from "../assembly/use-texts.ts";
 import { heldBackText, ID_ADVICE } from "../jobs/quota-texts.ts";
 
 /** The `trouble` of a node that refused the credential. */

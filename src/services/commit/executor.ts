@@ -5,12 +5,12 @@
  */
 
 import * as v from "valibot";
-import type { CallKind } from "../../kernel/machine/access.ts";
-import { exceptionOf } from "../../kernel/machine/exception.ts";
-import { issueText, parseInput, replicatedIssueText } from "../../kernel/machine/input.ts";
-import type { Executor, QueryRequest, Reached } from "../../kernel/machine/interceptor.ts";
-import type { Carrier, Participant, Participants } from "../../kernel/machine/participants.ts";
+import { issueText, parseInput, replicatedIssueText } from "../../kernel/machine/checks/input.ts";
+import type { Executor, QueryRequest, Reached } from "../../kernel/machine/contracts/interceptor.ts";
+import type { Carrier, Participant, Participants } from "../../kernel/machine/contracts/participants.ts";
+import type { CallKind } from "../../kernel/machine/definitions/access.ts";
 import { FAILED, NO_DATE } from "../../kernel/machine/runner/calls.ts";
+import { exceptionOf } from "../../kernel/machine/runner/exception.ts";
 import type { CallAccess, Need } from "../../kernel/protocol/access.ts";
 import { type Call, encodeReply } from "../../kernel/protocol/calls.ts";
 import { MachineError } from "../../kernel/protocol/errors.ts";

@@ -5,9 +5,9 @@
  */
 
 import * as v from "valibot";
-import { parseInput, replicatedIssueText } from "../../kernel/machine/input.ts";
-import { type Executor, tryDecodeCall } from "../../kernel/machine/interceptor.ts";
-import type { Participants } from "../../kernel/machine/participants.ts";
+import { parseInput, replicatedIssueText } from "../../kernel/machine/checks/input.ts";
+import { type Executor, tryDecodeCall } from "../../kernel/machine/contracts/interceptor.ts";
+import type { Participants } from "../../kernel/machine/contracts/participants.ts";
 import { NO_DATE } from "../../kernel/machine/runner/calls.ts";
 import type { CallAccess, Need } from "../../kernel/protocol/access.ts";
 import { type Call, decodeReply, encodeReply } from "../../kernel/protocol/calls.ts";

@@ -7,7 +7,13 @@ import type { Caller } from "../../kernel/client/connect.ts";
 import type { ClusterAddresses } from "../../kernel/client/connection/cluster-list.ts";
 import type { CallOptions, CommandOptions, LiveOptions } from "../../kernel/client/contract.ts";
 import type { ClientCredential } from "../../kernel/client/options.ts";
-import type { AnyCommand, AnyMachine, AnyQuery, InputOf, OutputOf } from "../../kernel/machine/definition.ts";
+import type {
+  AnyCommand,
+  AnyMachine,
+  AnyQuery,
+  InputOf,
+  OutputOf,
+} from "../../kernel/machine/definitions/definition.ts";
 import type { Commit, Committed } from "../jobs/client/commit-types.ts";
 import type { AddOptions, PauseOptions, QueueName, ScheduleOptions, UntypedQueues } from "../jobs/client/types.ts";
 import type {

@@ -5,7 +5,7 @@
  */
 
 import * as v from "valibot";
-import type { ClientParts } from "../../kernel/machine/definition.ts";
+import type { ClientParts } from "../../kernel/machine/definitions/definition.ts";
 import type { NamePattern } from "../../kernel/protocol/access.ts";
 import type { Call } from "../../kernel/protocol/calls.ts";
 import type { MachineVersion } from "../../kernel/protocol/machine.ts";

@@ -5,14 +5,14 @@
  */
 
 import * as v from "valibot";
-import type { CallKind } from "../../kernel/machine/access.ts";
 import {
   type Executor,
   type QueryRequest,
   type Reached,
   type Running,
   tryDecodeCall,
-} from "../../kernel/machine/interceptor.ts";
+} from "../../kernel/machine/contracts/interceptor.ts";
+import type { CallKind } from "../../kernel/machine/definitions/access.ts";
 import type { CallAccess } from "../../kernel/protocol/access.ts";
 import { type Call, encodeNotice, encodeReply } from "../../kernel/protocol/calls.ts";
 import type { Applied, EntryContext, Notice, Tick } from "../../kernel/protocol/machine.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { StateRestoration } from "../../kernel/machine/definition.ts";
+import type { StateRestoration } from "../../kernel/machine/definitions/definition.ts";
 import type { SessionId } from "../../kernel/protocol/session.ts";
 import { firstEntry, VersionedMap } from "../../kernel/util/versioned-map.ts";
 

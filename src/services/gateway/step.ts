@@ -7,7 +7,7 @@
  * @module
  */
 
-import { type Executor, tryDecodeCall } from "../../kernel/machine/interceptor.ts";
+import { type Executor, tryDecodeCall } from "../../kernel/machine/contracts/interceptor.ts";
 import { decodeNotice, decodeReply, encodeNotice, encodeReply } from "../../kernel/protocol/calls.ts";
 import type { Applied, EntryContext, Exception, Notice, Tick } from "../../kernel/protocol/machine.ts";
 import { SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";

@@ -2,7 +2,7 @@
  * The inputs and results of the calls of `kv`.
  * @module
  */
-import type { Command, Query } from "../../kernel/machine/definition.ts";
+import type { Command, Query } from "../../kernel/machine/definitions/definition.ts";
 import type { KvChanges } from "./history.ts";
 import type { KvList, KvPage, KvWanted } from "./pages.ts";
 import type { KvState, KvValue, KvVersioned } from "./values.ts";

@@ -2,8 +2,9 @@
  * What `kv` offers to a commit.
  * @module
  */
-import type { CommandContext } from "../../kernel/machine/definition.ts";
-import type { Carrier } from "../../kernel/machine/participants.ts";
+
+import type { Carrier } from "../../kernel/machine/contracts/participants.ts";
+import type { CommandContext } from "../../kernel/machine/definitions/definition.ts";
 
 export interface KvOperations {
   /** Changes nothing unless it returns `true`. @throws {MachineError} */

@@ -2,7 +2,7 @@
  * The TTL and the owner that a write gives its key.
  * @module
  */
-import type { CommandContext } from "../../kernel/machine/definition.ts";
+import type { CommandContext } from "../../kernel/machine/definitions/definition.ts";
 import type { KvWrite } from "./calls.ts";
 import { refusal } from "./refusals.ts";
 import type { Attributes, Store } from "./state.ts";

@@ -4,12 +4,12 @@
  */
 
 import type * as v from "valibot";
-import { withAccount } from "../../kernel/machine/account.ts";
-import { builtIn, withOwnParts } from "../../kernel/machine/built-in.ts";
-import { command, defineMachine, query } from "../../kernel/machine/define.ts";
-import type { CommandContext, Machine, QueryContext, Touched } from "../../kernel/machine/definition.ts";
-import { withOperations } from "../../kernel/machine/participants.ts";
-import { revised } from "../../kernel/machine/revisions.ts";
+import { withAccount } from "../../kernel/machine/contracts/account.ts";
+import { withOperations } from "../../kernel/machine/contracts/participants.ts";
+import { revised } from "../../kernel/machine/contracts/revisions.ts";
+import { builtIn, withOwnParts } from "../../kernel/machine/definitions/built-in.ts";
+import { command, defineMachine, query } from "../../kernel/machine/definitions/define.ts";
+import type { CommandContext, Machine, QueryContext, Touched } from "../../kernel/machine/definitions/definition.ts";
 import { encodeValue } from "../../kernel/protocol/codec/values.ts";
 import type { VersionedMap } from "../../kernel/util/versioned-map.ts";
 import type {

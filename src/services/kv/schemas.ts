@@ -3,7 +3,7 @@
  * @module
  */
 import * as v from "valibot";
-import { withShortcut } from "../../kernel/machine/input.ts";
+import { withShortcut } from "../../kernel/machine/checks/input.ts";
 import type {
   KvChangesAfter,
   KvCompareAndSet,

@@ -2,8 +2,8 @@
  * `kv` as its clients see it.
  * @module
  */
-import type { VersionedInput } from "../../kernel/machine/definition.ts";
-import { callsWith, type Signature } from "../../kernel/machine/signature.ts";
+import type { VersionedInput } from "../../kernel/machine/definitions/definition.ts";
+import { callsWith, type Signature } from "../../kernel/machine/definitions/signature.ts";
 import type { KvPut, KvTransaction } from "./calls.ts";
 import { methodsOf } from "./client/methods.ts";
 import { checkFence, sentWrite, sentWrites, withoutIdleNeverEarly } from "./client/sent.ts";

@@ -3,7 +3,7 @@
  * This is the whole snapshot format of version 1, and the first part of that of version 2.
  * @module
  */
-import type { StateRestoration } from "../../kernel/machine/definition.ts";
+import type { StateRestoration } from "../../kernel/machine/definitions/definition.ts";
 import { badMessage, type Reader, Writer } from "../../kernel/protocol/codec/bytes.ts";
 import { readValue, skipAscii, writeValue } from "../../kernel/protocol/codec/values.ts";
 import { measureLeaf } from "../../kernel/protocol/machine-memory.ts";

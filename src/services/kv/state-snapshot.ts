@@ -4,7 +4,7 @@
  * `unprovedMs` likewise, and a fourth field to the attributes of a `neverEarly` key.
  * @module
  */
-import type { StateRestoration } from "../../kernel/machine/definition.ts";
+import type { StateRestoration } from "../../kernel/machine/definitions/definition.ts";
 import { badMessage, Reader } from "../../kernel/protocol/codec/bytes.ts";
 import { decodeValue, readArrayHead } from "../../kernel/protocol/codec/values.ts";
 import { History } from "./history.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Account } from "../../kernel/machine/account.ts";
-import type { StepContext } from "../../kernel/machine/definition.ts";
+import type { Account } from "../../kernel/machine/contracts/account.ts";
+import type { StepContext } from "../../kernel/machine/definitions/definition.ts";
 import type { SessionId } from "../../kernel/protocol/session.ts";
 import { VersionedMap } from "../../kernel/util/versioned-map.ts";
 import type { KvTransaction } from "./calls.ts";

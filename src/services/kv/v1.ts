@@ -4,9 +4,9 @@
  * @module
  */
 import * as v from "valibot";
-import { withAccount } from "../../kernel/machine/account.ts";
-import { command, defineMachine, query } from "../../kernel/machine/define.ts";
-import type { PreviousMachine } from "../../kernel/machine/definition.ts";
+import { withAccount } from "../../kernel/machine/contracts/account.ts";
+import { command, defineMachine, query } from "../../kernel/machine/definitions/define.ts";
+import type { PreviousMachine } from "../../kernel/machine/definitions/definition.ts";
 import { EntryMap } from "./counted-map.ts";
 import { listSchema, pageOf } from "./pages.ts";
 import { readableEntries } from "./ranges.ts";

@@ -3,8 +3,8 @@
  * @module
  */
 import * as v from "valibot";
-import { withShortcut } from "../../kernel/machine/input.ts";
-import { knownSynchronous } from "../../kernel/machine/valibot-inspection.ts";
+import { withShortcut } from "../../kernel/machine/checks/input.ts";
+import { knownSynchronous } from "../../kernel/machine/checks/valibot-inspection.ts";
 import { Reader } from "../../kernel/protocol/codec/bytes.ts";
 import { decodeValue, encodedText, readValue } from "../../kernel/protocol/codec/values.ts";
 import type { VersionedMap } from "../../kernel/util/versioned-map.ts";

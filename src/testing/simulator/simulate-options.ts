@@ -4,8 +4,8 @@
  */
 
 import type { MachineClient, MachinesClient } from "../../kernel/client/connect.ts";
-import { isMachine } from "../../kernel/machine/define.ts";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
+import { isMachine } from "../../kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import { replicated } from "../../kernel/machine/replicated.ts";
 import type { SupportedVersions } from "../../kernel/protocol/machine.ts";
 import { cannotRun, canRun, versionsOf } from "../../kernel/protocol/machine-versions.ts";

@@ -4,7 +4,7 @@
  */
 
 import { startCore } from "../../kernel/client/core.ts";
-import type { AnyMachine } from "../../kernel/machine/definition.ts";
+import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import type { Environment } from "../../kernel/protocol/environment.ts";
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
 import { realCoreFactory } from "../../kernel/replica/core-factory.ts";

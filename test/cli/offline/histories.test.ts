@@ -13,7 +13,7 @@ import { ReplicatedState } from "../../../src/kernel/rsm/state/state.ts";
 import { viewstampOfState } from "../../../src/kernel/rsm/state/state-chunks.ts";
 import { logStorage } from "../../../src/kernel/storage/log-storage.ts";
 import { runAsync } from "../../../src/kernel/storage/steps.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { memory } from "../../../transports/memory.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";

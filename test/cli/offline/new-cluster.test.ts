@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { clusterFromSalvage, type NewCluster } from "../../../src/cli/offline/new-cluster.ts";
 import { type Salvaged, salvage } from "../../../src/cli/offline/salvage.ts";
-import type { AnyMachine } from "../../../src/kernel/machine/definition.ts";
+import type { AnyMachine } from "../../../src/kernel/machine/definitions/definition.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { makeEntry } from "../../../src/kernel/protocol/codec/entry-codec.ts";

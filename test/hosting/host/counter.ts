@@ -1,7 +1,7 @@
 import process from "node:process";
 import { isMainThread } from "node:worker_threads";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 
 export const counter = defineMachine({
   name: "counter",

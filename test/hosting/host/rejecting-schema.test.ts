@@ -5,7 +5,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine } from "../../../mod.ts";
-import { mayMakePromise } from "../../../src/kernel/machine/asynchronous-input.ts";
+import { mayMakePromise } from "../../../src/kernel/machine/checks/asynchronous-input.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { condition, needing } from "../../harness/needs.ts";

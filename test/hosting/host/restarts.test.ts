@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { verified } from "../../../src/cli/commands/log.ts";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";

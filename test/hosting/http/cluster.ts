@@ -4,7 +4,7 @@
 import { connect } from "../../../src/entry/client.ts";
 import { connectJobs, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { type Replica, type ReplicaOptions, startReplica } from "../../../src/hosting/setup/replica.ts";
-import { defineMachine } from "../../../src/kernel/machine/define.ts";
+import { defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import type { Listener, Transport } from "../../../src/kernel/protocol/transport.ts";
 import { memoryStorage } from "../../../src/kernel/storage/memory.ts";
 import { kv } from "../../../src/services/kv/machine.ts";

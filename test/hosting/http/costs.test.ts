@@ -8,7 +8,7 @@ import { startCore } from "../../../src/kernel/client/core.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { systemEnvironment as environment } from "../../../src/kernel/time/environment.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { webSocket } from "../../../transports/websocket.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";

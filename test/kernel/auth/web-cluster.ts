@@ -10,8 +10,8 @@ import type { ReplicaOptions } from "../../../src/kernel/replica/setup/options.t
 import { setupOn } from "../../../src/kernel/replica/setup/resolve.ts";
 import { startDriver } from "../../../src/kernel/replica/start.ts";
 import { memoryStorage } from "../../../src/kernel/storage/memory.ts";
-import { assemble } from "../../../src/services/gateway/assembly.ts";
-import { systemOfServices } from "../../../src/services/gateway/system.ts";
+import { assemble } from "../../../src/services/assembly/machines.ts";
+import { systemOfServices } from "../../../src/services/assembly/system.ts";
 import { memory, memoryNetwork } from "../../../transports/memory.ts";
 import { sleep, until } from "../../harness/virtual-time.ts";
 import { Api } from "../../hosting/http/api.ts";

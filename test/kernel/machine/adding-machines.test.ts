@@ -2,9 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
-import type { AnyMachine } from "../../../src/kernel/machine/definition.ts";
-import type { MachineFault } from "../../../src/kernel/machine/parts.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../../src/kernel/machine/definitions/definition.ts";
+import type { MachineFault } from "../../../src/kernel/machine/definitions/parts.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { decodeUpgrade, encodeUpgrade } from "../../../src/kernel/protocol/codec/upgrade-body.ts";
@@ -17,7 +17,7 @@ import {
   newestCommon,
   versionsText,
 } from "../../../src/kernel/protocol/machine-versions.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { drain, throwsCode } from "./support.ts";
 
 type Count = { count: number };

@@ -12,7 +12,7 @@ import { viewstampOfState } from "../../../src/kernel/rsm/state/state-chunks.ts"
 import { fileDisk } from "../../../src/kernel/storage/file/disk.ts";
 import { readChunk } from "../../../src/kernel/storage/snapshot-reader.ts";
 import { runAsync } from "../../../src/kernel/storage/steps.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { RELEASES } from "../../compat/release.ts";
 
 /** A copy counts as a user's machine. */

@@ -1,8 +1,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { startCluster } from "../../../mod.ts";
-import { combine } from "../../../src/kernel/machine/combine.ts";
-import { defineMachine } from "../../../src/kernel/machine/define.ts";
+import { combine } from "../../../src/kernel/machine/definitions/combine.ts";
+import { defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { ViewstampError } from "../../../src/kernel/protocol/errors.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../../harness/patient.ts";

@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query, Table } from "../../../mod.ts";
-import { wrapKeptGlobals } from "../../../src/kernel/machine/kept-globals.ts";
+import { wrapKeptGlobals } from "../../../src/kernel/machine/handlers/captured-globals.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { keyDigest } from "../../../src/kernel/util/digests.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";

@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { fc, WITH_ERROR } from "../../harness/properties.ts";
 import { drain, hostAt } from "./support.ts";
 

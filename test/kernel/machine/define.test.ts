@@ -2,9 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, isMachine, query } from "../../../src/kernel/machine/define.ts";
-import { checkInput } from "../../../src/kernel/machine/input.ts";
-import { RESERVED_NAMES } from "../../../src/kernel/machine/names.ts";
+import { checkInput } from "../../../src/kernel/machine/checks/input.ts";
+import { command, defineMachine, isMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
+import { RESERVED_NAMES } from "../../../src/kernel/machine/definitions/names.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { throwsCode } from "./support.ts";
 

@@ -2,8 +2,8 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
-import type { StepContext } from "../../../src/kernel/machine/definition.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
+import type { StepContext } from "../../../src/kernel/machine/definitions/definition.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { MachineError } from "../../../src/kernel/protocol/errors.ts";
 import { kv } from "../../../src/services/kv/machine.ts";

@@ -3,12 +3,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { builtIn } from "../../../src/kernel/machine/built-in.ts";
-import { chainOf } from "../../../src/kernel/machine/chain.ts";
-import { command, defineMachine } from "../../../src/kernel/machine/define.ts";
+import { builtIn } from "../../../src/kernel/machine/definitions/built-in.ts";
+import { chainOf } from "../../../src/kernel/machine/definitions/chain.ts";
+import { command, defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { locks } from "../../../src/services/locks/machine/machine.ts";
 import { throwsCode } from "./support.ts";

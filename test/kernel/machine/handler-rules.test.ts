@@ -9,7 +9,7 @@ import { command, defineMachine, MachineError, query, Table } from "../../../mod
 import { openTest } from "../../../src/entry/testing.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { sample } from "../../harness/seeds.ts";
 import { drain, Host, hostAt } from "./support.ts";

@@ -7,7 +7,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, MachineError, query, Table } from "../../../mod.ts";
-import { runningHandler } from "../../../src/kernel/machine/running-handler.ts";
+import { runningHandler } from "../../../src/kernel/machine/handlers/running-handler.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 import { sample } from "../../harness/seeds.ts";
 import { tableDigests } from "../../harness/table-digests.ts";

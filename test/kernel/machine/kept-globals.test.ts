@@ -3,7 +3,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { command, defineMachine, query } from "../../../mod.ts";
-import { wrapKeptGlobals } from "../../../src/kernel/machine/kept-globals.ts";
+import { wrapKeptGlobals } from "../../../src/kernel/machine/handlers/captured-globals.ts";
 import { condition, needing } from "../../harness/needs.ts";
 import { hostAt } from "./support.ts";
 

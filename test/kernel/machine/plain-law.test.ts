@@ -4,7 +4,7 @@ import { deepStrictEqual } from "node:assert";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { MachineError } from "../../../src/kernel/protocol/errors.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { sample } from "../../harness/seeds.ts";

@@ -7,7 +7,7 @@ import * as v from "valibot";
 import { command, defineMachine, query } from "../../../mod.ts";
 import { openTest } from "../../../src/entry/testing.ts";
 import { SecretRandom } from "../../../src/kernel/util/secret-random.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { Host, SESSION } from "./support.ts";
 
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;

@@ -1,7 +1,7 @@
 // What the compiler refuses (see test/types/machine.ts) is also refused at run time.
 import { test } from "uvu";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { throwsCode } from "./support.ts";
 
 const init = (): Map<string, number> => new Map();

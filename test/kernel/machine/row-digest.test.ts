@@ -2,9 +2,9 @@
 import { inspect } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { rowsOf, Table } from "../../../src/kernel/machine/table.ts";
-import { TableRestoration } from "../../../src/kernel/machine/table-restoration.ts";
-import { TableState } from "../../../src/kernel/machine/table-state.ts";
+import { TableRestoration } from "../../../src/kernel/machine/tables/restoration.ts";
+import { rowsOf, Table } from "../../../src/kernel/machine/tables/table.ts";
+import { TableState } from "../../../src/kernel/machine/tables/table-state.ts";
 import { KEEPS_ALL } from "../../../src/kernel/protocol/codec/stored.ts";
 import { SeededRandom } from "../../../src/kernel/util/random.ts";
 

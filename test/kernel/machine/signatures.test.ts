@@ -1,8 +1,8 @@
 // Law: a client that has only a built-in machine's signature checks and sends each call as with the machine itself.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { chainOf } from "../../../src/kernel/machine/chain.ts";
-import { handlersOf } from "../../../src/kernel/machine/revisions.ts";
+import { handlersOf } from "../../../src/kernel/machine/contracts/revisions.ts";
+import { chainOf } from "../../../src/kernel/machine/definitions/chain.ts";
 import { viewstampJobs } from "../../../src/services/jobs/machine/machine.ts";
 import { JOBS_SIGNATURE } from "../../../src/services/jobs/machine/signature.ts";
 import { kv } from "../../../src/services/kv/machine.ts";

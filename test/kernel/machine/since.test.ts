@@ -4,8 +4,8 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { z } from "zod";
 import { command, defineMachine, query, Table } from "../../../mod.ts";
-import { versionedInput } from "../../../src/kernel/machine/call-version.ts";
-import { withoutIgnored } from "../../../src/kernel/machine/ignored-input.ts";
+import { withoutIgnored } from "../../../src/kernel/machine/checks/ignored-input.ts";
+import { versionedInput } from "../../../src/kernel/machine/definitions/call-version.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { drain, hostAt, SESSION, throwsCode } from "./support.ts";
 

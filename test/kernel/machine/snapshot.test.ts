@@ -3,7 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { decodeValue, encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
 import { MAX_CHUNK_BYTES } from "../../../src/kernel/protocol/machine.ts";
 import { kv } from "../../../src/services/kv/machine.ts";

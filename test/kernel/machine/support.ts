@@ -1,13 +1,13 @@
 // What the tests of machines share: calling a replicated machine as the core does.
 import * as assert from "uvu/assert";
-import type { AnyMachine } from "../../../src/kernel/machine/definition.ts";
-import type { MachineFault, MachineHooks } from "../../../src/kernel/machine/parts.ts";
+import type { AnyMachine } from "../../../src/kernel/machine/definitions/definition.ts";
+import type { MachineFault, MachineHooks } from "../../../src/kernel/machine/definitions/parts.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { type CallReply, decodeNotice, decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { type ErrorCode, ViewstampError } from "../../../src/kernel/protocol/errors.ts";
 import type { EntryContext, Notice, ReplicatedMachine } from "../../../src/kernel/protocol/machine.ts";
 import type { SessionId } from "../../../src/kernel/protocol/session.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 
 export const SESSION: SessionId = "1.1";
 

@@ -3,8 +3,8 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { openTest } from "../../../src/entry/testing.ts";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
-import { Table } from "../../../src/kernel/machine/table.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
+import { Table } from "../../../src/kernel/machine/tables/table.ts";
 import { MachineError } from "../../../src/kernel/protocol/errors.ts";
 import { drain, Host, throwsCode } from "./support.ts";
 

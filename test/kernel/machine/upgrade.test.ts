@@ -2,8 +2,14 @@
 import { suite, test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
-import type { AnyMachine, Command, Machine, NoCalls, Query } from "../../../src/kernel/machine/definition.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
+import type {
+  AnyMachine,
+  Command,
+  Machine,
+  NoCalls,
+  Query,
+} from "../../../src/kernel/machine/definitions/definition.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import type { MachineVersion, ReplicatedMachine } from "../../../src/kernel/protocol/machine.ts";

@@ -1,7 +1,7 @@
 // Every kind of a machine's work is timed, and named if it blocks for half of `suspectMs`.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { defineMachine } from "../../../src/kernel/machine/define.ts";
+import { defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { CORE_DEFAULTS } from "../../../src/kernel/protocol/options.ts";
 import { HandlerWatch } from "../../../src/kernel/replica/handler-watch.ts";

@@ -2,14 +2,14 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { dateOf } from "../../../src/kernel/machine/calendar.ts";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { dateOf } from "../../../src/kernel/machine/definitions/calendar.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { decodeValue } from "../../../src/kernel/protocol/codec/values.ts";
 import { CORE_DEFAULTS } from "../../../src/kernel/protocol/options.ts";
 import { correctionOf } from "../../../src/kernel/rsm/calendar/agreement.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { CoreCluster, EPOCH } from "./core-cluster.ts";
 import { answer, open } from "./kit.ts";
 

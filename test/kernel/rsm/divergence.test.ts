@@ -1,12 +1,12 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import type { CoreOptions } from "../../../src/kernel/protocol/options.ts";
 import { suspectsText } from "../../../src/kernel/protocol/results.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { CoreCluster } from "./core-cluster.ts";
 import { answer, answers, open, pathCount } from "./kit.ts";
 

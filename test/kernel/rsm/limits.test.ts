@@ -2,10 +2,10 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { withAccount } from "../../../src/kernel/machine/account.ts";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { withAccount } from "../../../src/kernel/machine/contracts/account.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
-import { Table } from "../../../src/kernel/machine/table.ts";
+import { Table } from "../../../src/kernel/machine/tables/table.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import type { CoreOptions } from "../../../src/kernel/protocol/options.ts";
 import { StateMeter } from "../../../src/kernel/rsm/state/state-meter.ts";

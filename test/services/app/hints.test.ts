@@ -6,7 +6,7 @@ import { openTest } from "../../../src/entry/testing.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { cannotRun } from "../../../src/kernel/protocol/machine-versions.ts";
 import { VERSION } from "../../../src/kernel/protocol/release.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { until } from "../../harness/until.ts";
 import { HANG_MS } from "../../harness/within.ts";

@@ -6,7 +6,7 @@ import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { appOn, calledMachines, reservedSlots } from "../../../src/services/app/app.ts";
 import { CLIENT_SERVICES } from "../../../src/services/app/services.ts";
 import { AppShutdown } from "../../../src/services/app/shutdown.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { tally } from "../../harness/tally.ts";
 import { Stage } from "../../testing/simulator/scenarios/stage.ts";
 import { PARTS } from "../../testing/simulator/scenarios/visitor.ts";

@@ -4,7 +4,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { formatRight } from "../../../src/kernel/auth/rights.ts";
-import { command, defineMachine } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { viewstampJobs } from "../../../src/services/jobs/machine/machine.ts";
 import { WORK_RESERVE } from "../../../src/services/jobs/machine/quota/shares.ts";

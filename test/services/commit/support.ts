@@ -2,7 +2,7 @@
 
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { viewstampJobs } from "../../../src/services/jobs/machine/machine.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { locks } from "../../../src/services/locks/machine/machine.ts";

@@ -6,7 +6,7 @@ import * as assert from "uvu/assert";
 import * as v from "valibot";
 import { MachineError } from "../../../src/entry/edge.ts";
 import { issueCredential } from "../../../src/hosting/setup/issue-credential.ts";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";
 import { sample } from "../../harness/seeds.ts";

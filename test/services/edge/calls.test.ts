@@ -5,7 +5,7 @@ import * as v from "valibot";
 import { edgeClient, MachineError, ViewstampError } from "../../../src/entry/edge.ts";
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { issueCredential } from "../../../src/hosting/setup/issue-credential.ts";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { JobClient } from "../../../src/services/jobs/client/client.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { webSocket } from "../../../transports/websocket.ts";

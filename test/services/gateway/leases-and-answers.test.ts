@@ -4,7 +4,7 @@ import * as assert from "uvu/assert";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { decodeNotice, decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import type { Notice } from "../../../src/kernel/protocol/machine.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { locks } from "../../../src/services/locks/machine/machine.ts";
 import { Mutator } from "../../fuzz/mutate.ts";

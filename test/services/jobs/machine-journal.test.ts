@@ -2,7 +2,7 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseInFull, parseInput } from "../../../src/kernel/machine/input.ts";
+import { parseInFull, parseInput } from "../../../src/kernel/machine/checks/input.ts";
 import { historyNameOf } from "../../../src/services/jobs/machine/journal/notes.ts";
 import { schemaOf } from "../../../src/services/jobs/machine/schemas.ts";
 import { done, Replica } from "./support.ts";

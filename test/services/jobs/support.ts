@@ -1,7 +1,7 @@
 // The jobs machine, stepped by hand with a date that the test sets.
 import * as assert from "uvu/assert";
 import { viewstampJobs } from "../../../src/entry/jobs.ts";
-import { checkInput } from "../../../src/kernel/machine/input.ts";
+import { checkInput } from "../../../src/kernel/machine/checks/input.ts";
 import { decodeValue, encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
 
 // biome-ignore lint/suspicious/noExplicitAny: tests read decoded replies and pass bad input

@@ -9,7 +9,7 @@ import { kv } from "../../../src/entry/kv.ts";
 import { locks } from "../../../src/entry/locks.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { decodeValue } from "../../../src/kernel/protocol/codec/values.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { loadArchive } from "../../compat/archive.ts";
 import { sample } from "../../harness/seeds.ts";
 import { execute, restore } from "./version-log.ts";

@@ -3,13 +3,13 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { outcomeOf } from "../../../src/kernel/client/session/outcome.ts";
-import { defineMachine } from "../../../src/kernel/machine/define.ts";
+import { defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { SYSTEM_MACHINE } from "../../../src/kernel/protocol/machine-versions.ts";
 import { CLIENT_SERVICES } from "../../../src/services/app/services.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { COMMIT_CALL } from "../../../src/services/commit/calls.ts";
 import { COMMIT_LEVELS } from "../../../src/services/commit/levels.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
 import { sentWrites } from "../../../src/services/kv/client/sent.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { lowestVersion } from "../../../src/services/kv/signature.ts";

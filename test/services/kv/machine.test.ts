@@ -2,14 +2,14 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import type { StateRestoration } from "../../../src/kernel/machine/definition.ts";
-import { checkInput } from "../../../src/kernel/machine/input.ts";
-import type { Parts } from "../../../src/kernel/machine/parts.ts";
+import { checkInput } from "../../../src/kernel/machine/checks/input.ts";
+import type { StateRestoration } from "../../../src/kernel/machine/definitions/definition.ts";
+import type { Parts } from "../../../src/kernel/machine/definitions/parts.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
 import { SYSTEM_MACHINE } from "../../../src/kernel/protocol/machine-versions.ts";
 import { CORE_DEFAULTS } from "../../../src/kernel/protocol/options.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import {
   type KvEntry,
   type KvPage,

@@ -2,7 +2,7 @@
 // diverge.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseInFull, parseInput } from "../../../src/kernel/machine/input.ts";
+import { parseInFull, parseInput } from "../../../src/kernel/machine/checks/input.ts";
 import { decodeValue, encodeValue } from "../../../src/kernel/protocol/codec/values.ts";
 import { kv, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../../../src/services/kv/machine.ts";
 

@@ -1,6 +1,6 @@
 // Calls of kv on a machine that is stepped by hand.
 
-import type { AnyMachine } from "../../../src/kernel/machine/definition.ts";
+import type { AnyMachine } from "../../../src/kernel/machine/definitions/definition.ts";
 import { type KvChanges, type KvEntry, type KvPage, type KvVersioned, kv } from "../../../src/services/kv/machine.ts";
 import { drain, Host } from "../../kernel/machine/support.ts";
 

@@ -8,7 +8,7 @@ import { decodeNotice, decodeReply, encodeCall } from "../../../src/kernel/proto
 import { MachineError, ViewstampError } from "../../../src/kernel/protocol/errors.ts";
 import type { EntryContext, Notice, ReplicatedMachine } from "../../../src/kernel/protocol/machine.ts";
 import type { SessionId } from "../../../src/kernel/protocol/session.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { locks } from "../../../src/services/locks/machine/machine.ts";
 import type { LockNotice } from "../../../src/services/locks/machine/messages.ts";
 import { sliceTable } from "../../../src/services/locks/machine/snapshot.ts";

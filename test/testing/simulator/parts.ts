@@ -4,14 +4,14 @@
  */
 
 import { startCore } from "../../../src/kernel/client/core.ts";
-import type { AnyMachine } from "../../../src/kernel/machine/definition.ts";
-import type { MachineHooks } from "../../../src/kernel/machine/parts.ts";
+import type { AnyMachine } from "../../../src/kernel/machine/definitions/definition.ts";
+import type { MachineHooks } from "../../../src/kernel/machine/definitions/parts.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import type { ReplicatedMachine } from "../../../src/kernel/protocol/machine.ts";
 import { ROLLBACK_FLOOR } from "../../../src/kernel/protocol/release.ts";
 import { realCoreFactory } from "../../../src/kernel/replica/core-factory.ts";
 import { CLIENT_SERVICES } from "../../../src/services/app/services.ts";
-import { withSystem } from "../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { viewstampJobs } from "../../../src/services/jobs/machine/machine.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { kvVersion1 } from "../../../src/services/kv/v1.ts";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { ViewstampError } from "../../../src/kernel/protocol/errors.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { simulate } from "../../../src/testing/simulator/simulate.ts";

@@ -3,7 +3,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { generatePlan, type Plan, type PlanOverrides } from "../../../src/testing/simulator/plan.ts";
 import { simulate } from "../../../src/testing/simulator/simulate.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";

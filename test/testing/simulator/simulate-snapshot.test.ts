@@ -2,7 +2,7 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
 import { VersionedMap } from "../../../src/kernel/util/versioned-map.ts";
 import { simulate } from "../../../src/testing/simulator/simulate.ts";
 

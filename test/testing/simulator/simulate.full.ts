@@ -2,8 +2,8 @@
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../src/kernel/machine/define.ts";
-import type { AnyMachine } from "../../../src/kernel/machine/definition.ts";
+import { command, defineMachine, query } from "../../../src/kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../../src/kernel/machine/definitions/definition.ts";
 import { MachineError, ViewstampError } from "../../../src/kernel/protocol/errors.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { type SimulationFailure, type SimulationReport, simulate } from "../../../src/testing/simulator/simulate.ts";

@@ -5,9 +5,9 @@
 
 import { quoted } from "../../../kernel/auth/rights.ts";
 import { toJson } from "../../../kernel/client/http/json.ts";
-import type { CallKind } from "../../../kernel/machine/access.ts";
-import { isBuiltIn } from "../../../kernel/machine/built-in.ts";
-import type { AnyMachine } from "../../../kernel/machine/definition.ts";
+import type { CallKind } from "../../../kernel/machine/definitions/access.ts";
+import { isBuiltIn } from "../../../kernel/machine/definitions/built-in.ts";
+import type { AnyMachine } from "../../../kernel/machine/definitions/definition.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { type HttpReply, jsonReply } from "../../../kernel/protocol/http.ts";
 import { lacksLargeValue } from "../../../services/jobs/client/parts.ts";

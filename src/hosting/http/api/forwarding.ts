@@ -3,8 +3,8 @@
  * @module
  */
 import { FORWARDED_FOR } from "../../../kernel/client/contract.ts";
-import { declaresAllow } from "../../../kernel/machine/allow.ts";
-import { isBuiltIn } from "../../../kernel/machine/built-in.ts";
+import { declaresAllow } from "../../../kernel/machine/definitions/allow.ts";
+import { isBuiltIn } from "../../../kernel/machine/definitions/built-in.ts";
 import type { CallerIdentity } from "../../../kernel/protocol/allow.ts";
 import { hasFeature, SYSTEM_MACHINE } from "../../../kernel/protocol/machine-versions.ts";
 import { UNKNOWN_SUBJECT } from "../../../kernel/protocol/subject.ts";

@@ -4,7 +4,7 @@
  */
 
 import { quoted } from "../../../kernel/auth/rights.ts";
-import { checkInput } from "../../../kernel/machine/input.ts";
+import { checkInput } from "../../../kernel/machine/checks/input.ts";
 import type { Call } from "../../../kernel/protocol/calls.ts";
 import { hasCode } from "../../../kernel/protocol/errors.ts";
 import { type HttpReply, jsonReply } from "../../../kernel/protocol/http.ts";

@@ -3,8 +3,8 @@
  * @module
  */
 import { quoted } from "../../../kernel/auth/rights.ts";
-import type { CallKind } from "../../../kernel/machine/access.ts";
-import { checkInput } from "../../../kernel/machine/input.ts";
+import { checkInput } from "../../../kernel/machine/checks/input.ts";
+import type { CallKind } from "../../../kernel/machine/definitions/access.ts";
 import type { Call } from "../../../kernel/protocol/calls.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { type HttpReply, jsonReply } from "../../../kernel/protocol/http.ts";

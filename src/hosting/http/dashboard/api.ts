@@ -4,7 +4,7 @@
  */
 
 import type { RowPage, RowSearch } from "../../../kernel/client/admin/tables.ts";
-import type { TableInfo } from "../../../kernel/machine/table-listing.ts";
+import type { TableInfo } from "../../../kernel/machine/tables/listing.ts";
 import type { Gauge } from "../../../kernel/protocol/machine.ts";
 import type { NodeId } from "../../../kernel/protocol/view.ts";
 import type { ClientOrigin } from "../../../kernel/replica/net/clients.ts";

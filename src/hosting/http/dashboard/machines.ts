@@ -4,9 +4,9 @@
  */
 
 import { listTables, readRows } from "../../../kernel/client/admin/tables.ts";
-import { isBuiltIn } from "../../../kernel/machine/built-in.ts";
-import { definitionsOf } from "../../../kernel/machine/chain.ts";
-import type { AnyMachine } from "../../../kernel/machine/definition.ts";
+import { isBuiltIn } from "../../../kernel/machine/definitions/built-in.ts";
+import { definitionsOf } from "../../../kernel/machine/definitions/chain.ts";
+import type { AnyMachine } from "../../../kernel/machine/definitions/definition.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { Calls, MachineRow } from "./api.ts";
 import type { Caller } from "./caller.ts";

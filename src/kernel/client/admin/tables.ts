@@ -2,7 +2,7 @@
  * Reads the machines' tables as JSON text, for `viewstamp tables` and the dashboard.
  * @module
  */
-import type { TableInfo, TablePage } from "../../machine/table-listing.ts";
+import type { TableInfo, TablePage } from "../../machine/tables/listing.ts";
 import { decodeValue, STATE_DEPTH } from "../../protocol/codec/values.ts";
 import { ViewstampError } from "../../protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";

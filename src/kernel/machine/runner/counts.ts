@@ -4,7 +4,7 @@
  */
 import { isOkReply } from "../../protocol/calls.ts";
 import type { WatchCounts } from "../../protocol/costs.ts";
-import type { Parts } from "../parts.ts";
+import type { Parts } from "../definitions/parts.ts";
 
 export class CallCounts implements WatchCounts {
   runs = 0;

@@ -4,9 +4,9 @@
  * @module
  */
 import type { EntryContext } from "../../protocol/machine.ts";
-import type { HandlerRules } from "../handler-rules.ts";
-import type { Parts } from "../parts.ts";
-import { TableReadIndex } from "../read-index.ts";
+import type { Parts } from "../definitions/parts.ts";
+import type { HandlerRules } from "../handlers/rules.ts";
+import { TableReadIndex } from "../read-sets/read-index.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf, runReadingHook } from "./steps.ts";
 

@@ -4,9 +4,9 @@
  */
 import { ViewstampError } from "../../protocol/errors.ts";
 import type { Viewstamp } from "../../protocol/view.ts";
-import { type Hook, HookFailures } from "../hook-failures.ts";
-import type { MachineHooks } from "../parts.ts";
-import { isThenable } from "../thenable.ts";
+import { isThenable } from "../checks/thenable.ts";
+import type { MachineHooks } from "../definitions/parts.ts";
+import { type Hook, HookFailures } from "./hook-failures.ts";
 
 export class Faults {
   readonly hooks: HookFailures = new HookFailures();

@@ -4,7 +4,7 @@
  */
 import type { Gauge } from "../../protocol/machine.ts";
 import { type Measured, measureValue } from "../../protocol/machine-memory.ts";
-import { queryContext } from "../access.ts";
+import { queryContext } from "../definitions/access.ts";
 import { PlainState } from "../plain/plain-state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { runReadingHook } from "./steps.ts";

@@ -5,11 +5,11 @@
 import type { EntryContext } from "../../protocol/machine.ts";
 import { sizeText } from "../../protocol/memory-uses.ts";
 import { ORIGIN } from "../../protocol/view.ts";
-import { standsIn } from "../chain.ts";
-import { type HandlerRules, newestRules } from "../handler-rules.ts";
-import { asIndexing } from "../handler-run.ts";
-import type { Stepper } from "../index-drafts.ts";
-import type { Parts } from "../parts.ts";
+import { standsIn } from "../definitions/chain.ts";
+import type { Parts } from "../definitions/parts.ts";
+import { asIndexing } from "../handlers/handler-run.ts";
+import { type HandlerRules, newestRules } from "../handlers/rules.ts";
+import type { Stepper } from "../indexes/drafts.ts";
 import { PlainState } from "../plain/plain-state.ts";
 import {
   type Building,
@@ -22,7 +22,7 @@ import {
   underRules,
   watchSnapshot,
 } from "../state.ts";
-import { type OnFailure, TableState } from "../table-state.ts";
+import { type OnFailure, TableState } from "../tables/table-state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
 

@@ -3,11 +3,11 @@
  * @module
  */
 import { ORIGIN } from "../../protocol/view.ts";
-import { standsIn } from "../chain.ts";
-import { missingFields } from "../new-fields.ts";
+import { standsIn } from "../definitions/chain.ts";
 import { declaredFields } from "../state.ts";
-import { tableNames } from "../table-state.ts";
+import { tableNames } from "../tables/table-state.ts";
 import type { MachineInstance } from "./instance.ts";
+import { missingFields } from "./new-fields.ts";
 
 /** The edit, and the way on. A machine with its own `snapshot` decides in `restore` what its state has. */
 export function misfitOf(machine: MachineInstance): string | undefined {

@@ -4,8 +4,8 @@
  * @module
  */
 import type { Viewstamp } from "../../protocol/view.ts";
-import { retryDelayMs } from "../hook-failures.ts";
-import type { Outbox } from "../services.ts";
+import type { Outbox } from "../contracts/services.ts";
+import { retryDelayMs } from "./hook-failures.ts";
 import type { MachineInstance } from "./instance.ts";
 
 /** What a machine's `deadline` and `calendarDeadline` have returned. */

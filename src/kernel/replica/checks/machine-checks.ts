@@ -3,11 +3,11 @@
  * gives the same replies and reaches the same state as the original.
  * @module
  */
-import { isBuiltIn } from "../../machine/built-in.ts";
-import { CHECKS } from "../../machine/define.ts";
-import type { AnyMachine } from "../../machine/definition.ts";
-import type { Parts } from "../../machine/parts.ts";
-import { rowsOf } from "../../machine/table.ts";
+import { isBuiltIn } from "../../machine/definitions/built-in.ts";
+import { CHECKS } from "../../machine/definitions/define.ts";
+import type { AnyMachine } from "../../machine/definitions/definition.ts";
+import type { Parts } from "../../machine/definitions/parts.ts";
+import { rowsOf } from "../../machine/tables/table.ts";
 import { suggestion } from "../../util/spelling.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 import { flawsOf } from "./state-flaws.ts";

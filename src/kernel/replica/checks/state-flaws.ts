@@ -2,8 +2,8 @@
  * Finds the parts of a state that a snapshot would change, drop or refuse. It calls no getter.
  * @module
  */
-import { rowsOf } from "../../machine/table.ts";
-import { hasTables } from "../../machine/table-state.ts";
+import { rowsOf } from "../../machine/tables/table.ts";
+import { hasTables } from "../../machine/tables/table-state.ts";
 import { builtInName, encodeValue, isBytes, STATE_DEPTH, stepName } from "../../protocol/codec/values.ts";
 import { isBuffer } from "../../util/buffers.ts";
 import { indexesOf } from "../../util/holes.ts";

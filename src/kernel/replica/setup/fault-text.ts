@@ -2,7 +2,7 @@
  * Describes an exception in a machine's code, for the node's log.
  * @module
  */
-import type { MachineFault } from "../../machine/parts.ts";
+import type { MachineFault } from "../../machine/definitions/parts.ts";
 
 export function faultText({ machine, where, viewstamp, error }: MachineFault): string {
   const at = viewstamp === undefined ? "" : ` at ${viewstamp.vid}.${viewstamp.seqno}`;

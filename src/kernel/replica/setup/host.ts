@@ -4,7 +4,7 @@
  * @module
  */
 import type { Security } from "../../auth/security.ts";
-import type { AnyMachine } from "../../machine/definition.ts";
+import type { AnyMachine } from "../../machine/definitions/definition.ts";
 import { type Assembly, SYSTEM_FLOOR, systemMachine } from "../../machine/system.ts";
 import { invalidOption } from "../../protocol/option-checks.ts";
 import type { Transport } from "../../protocol/transport.ts";

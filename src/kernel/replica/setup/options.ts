@@ -8,7 +8,7 @@ import {
   parseNamedCluster,
   refusePassword,
 } from "../../client/connection/cluster-list.ts";
-import type { AnyMachine } from "../../machine/definition.ts";
+import type { AnyMachine } from "../../machine/definitions/definition.ts";
 import {
   checkId,
   checkOption,

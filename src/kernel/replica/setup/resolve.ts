@@ -3,10 +3,10 @@
  * @module
  */
 import { refuseExposure } from "../../auth/exposure.ts";
-import { lowestCallVersion } from "../../machine/call-version.ts";
-import { checkMachines } from "../../machine/combine.ts";
-import type { AnyMachine } from "../../machine/definition.ts";
-import type { MachineFault } from "../../machine/parts.ts";
+import { lowestCallVersion } from "../../machine/definitions/call-version.ts";
+import { checkMachines } from "../../machine/definitions/combine.ts";
+import type { AnyMachine } from "../../machine/definitions/definition.ts";
+import type { MachineFault } from "../../machine/definitions/parts.ts";
 import { replicated } from "../../machine/replicated.ts";
 import { withoutSystem } from "../../protocol/machine-versions.ts";
 import { invalidOption } from "../../protocol/option-checks.ts";

@@ -2,7 +2,7 @@
  * Reads what the running machines count of their jobs, and what a command would store among them.
  * @module
  */
-import type { QuotaSource } from "../../../kernel/machine/services.ts";
+import type { QuotaSource } from "../../../kernel/machine/contracts/services.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 import type { Claim, JobsAccount, SetAside } from "../machine/quota/figures.ts";
 

@@ -5,7 +5,7 @@
 
 import { accepted, isAccepted } from "../../../kernel/client/accepting.ts";
 import type { CallOptions } from "../../../kernel/client/contract.ts";
-import { checkInput } from "../../../kernel/machine/input.ts";
+import { checkInput } from "../../../kernel/machine/checks/input.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { Added } from "../machine/calls.ts";
 import { JOB_OPTIONS } from "../machine/options.ts";

@@ -16,7 +16,7 @@ import { expiredError } from "../../../kernel/client/errors.ts";
 import { DEFAULT_GRACE_MS, sendLastWrites, writesLeftMs } from "../../../kernel/client/last-writes.ts";
 import { LIVE_OPTION_NAMES } from "../../../kernel/client/live.ts";
 import { type ClientTuning, numbersOf } from "../../../kernel/client/options.ts";
-import { checkInput } from "../../../kernel/machine/input.ts";
+import { checkInput } from "../../../kernel/machine/checks/input.ts";
 import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import {
   checkNumber,

@@ -7,8 +7,8 @@
 import { unlessAborted } from "../../../kernel/client/aborts.ts";
 import type { CallOptions } from "../../../kernel/client/contract.ts";
 import { checkCallOptions } from "../../../kernel/client/options.ts";
+import { checkInput } from "../../../kernel/machine/checks/input.ts";
 import { encodedLength } from "../../../kernel/machine/encoded-length.ts";
-import { checkInput } from "../../../kernel/machine/input.ts";
 import { encodeShortLived } from "../../../kernel/protocol/codec/values.ts";
 import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { fingerprintOf } from "../../../kernel/protocol/fingerprint.ts";

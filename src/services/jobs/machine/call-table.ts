@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { Command, Query } from "../../../kernel/machine/definition.ts";
+import type { Command, Query } from "../../../kernel/machine/definitions/definition.ts";
 import type {
   Added,
   AddInput,

@@ -2,8 +2,9 @@
  * What the jobs machine offers to commits, `job.call` and `ctx.addJob`. `operations.ts` implements it.
  * @module
  */
-import type { CommandContext } from "../../../kernel/machine/definition.ts";
-import type { Carrier } from "../../../kernel/machine/participants.ts";
+
+import type { Carrier } from "../../../kernel/machine/contracts/participants.ts";
+import type { CommandContext } from "../../../kernel/machine/definitions/definition.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 
 /** Jobs that are validated one by one, and inserted together. */

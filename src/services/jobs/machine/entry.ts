@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { StepContext } from "../../../kernel/machine/definition.ts";
+import type { StepContext } from "../../../kernel/machine/definitions/definition.ts";
 import { addEndJob } from "./end-jobs.ts";
 import { type Execution, wholeDateOf } from "./execution.ts";
 import { continueDeferredWork } from "./journal/deferred.ts";

@@ -2,8 +2,8 @@
  * What the machine's functions need of a log entry.
  * @module
  */
-import { dateOf } from "../../../kernel/machine/calendar.ts";
-import type { QueryContext } from "../../../kernel/machine/definition.ts";
+import { dateOf } from "../../../kernel/machine/definitions/calendar.ts";
+import type { QueryContext } from "../../../kernel/machine/definitions/definition.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 import type { JobsNotice } from "./calls.ts";
 import type { JobsRules } from "./rules.ts";

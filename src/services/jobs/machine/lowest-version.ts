@@ -2,7 +2,7 @@
  * The version in which a client sends a call, so that all that an older version can do works before the switch.
  * @module
  */
-import type { VersionedInput } from "../../../kernel/machine/definition.ts";
+import type { VersionedInput } from "../../../kernel/machine/definitions/definition.ts";
 import { type CallName, JOB_CALLS } from "./call-table.ts";
 
 /** The oldest version that clients work with. Older ones only replay their logs. */

@@ -3,9 +3,12 @@
  * @module
  */
 
-import { withAccount } from "../../../kernel/machine/account.ts";
-import { builtIn, withDowntime } from "../../../kernel/machine/built-in.ts";
-import { command, defineMachine, query } from "../../../kernel/machine/define.ts";
+import { parseInput } from "../../../kernel/machine/checks/input.ts";
+import { withAccount } from "../../../kernel/machine/contracts/account.ts";
+import { withReads } from "../../../kernel/machine/contracts/hints.ts";
+import { withOperations } from "../../../kernel/machine/contracts/participants.ts";
+import { builtIn, withDowntime } from "../../../kernel/machine/definitions/built-in.ts";
+import { command, defineMachine, query } from "../../../kernel/machine/definitions/define.ts";
 import type {
   AnyMachine,
   Command,
@@ -15,10 +18,7 @@ import type {
   Query,
   Schema,
   StepContext,
-} from "../../../kernel/machine/definition.ts";
-import { withReads } from "../../../kernel/machine/hints.ts";
-import { parseInput } from "../../../kernel/machine/input.ts";
-import { withOperations } from "../../../kernel/machine/participants.ts";
+} from "../../../kernel/machine/definitions/definition.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 import { firstEntry } from "../../../kernel/util/versioned-map.ts";
 import { add, addMany } from "./adding.ts";

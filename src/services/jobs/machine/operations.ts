@@ -3,7 +3,7 @@
  * @module
  */
 
-import { issueText, parseInput } from "../../../kernel/machine/input.ts";
+import { issueText, parseInput } from "../../../kernel/machine/checks/input.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { Additions } from "./adding.ts";
 import type { AddInput } from "./calls.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 
-import type { Participant, Participants } from "../../../kernel/machine/participants.ts";
-import type { Outbox, Outboxes, OutboxStep } from "../../../kernel/machine/services.ts";
+import type { Participant, Participants } from "../../../kernel/machine/contracts/participants.ts";
+import type { Outbox, Outboxes, OutboxStep } from "../../../kernel/machine/contracts/services.ts";
 import { decodeValue, encodeValue } from "../../../kernel/protocol/codec/values.ts";
 import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { EntryContext, Notice } from "../../../kernel/protocol/machine.ts";

@@ -3,7 +3,7 @@
  * @module
  */
 
-import type { Gauge, QueryContext } from "../../../kernel/machine/definition.ts";
+import type { Gauge, QueryContext } from "../../../kernel/machine/definitions/definition.ts";
 import { encodeShortLived } from "../../../kernel/protocol/codec/values.ts";
 import type { VersionedMap } from "../../../kernel/util/versioned-map.ts";
 import type {

@@ -7,9 +7,9 @@
  */
 
 import * as v from "valibot";
-import type { InputOf } from "../../../kernel/machine/definition.ts";
-import { withShortcut } from "../../../kernel/machine/input.ts";
-import { knownSynchronous } from "../../../kernel/machine/valibot-inspection.ts";
+import { withShortcut } from "../../../kernel/machine/checks/input.ts";
+import { knownSynchronous } from "../../../kernel/machine/checks/valibot-inspection.ts";
+import type { InputOf } from "../../../kernel/machine/definitions/definition.ts";
 import { Reader } from "../../../kernel/protocol/codec/bytes.ts";
 import { isBytes, readArrayHead } from "../../../kernel/protocol/codec/values.ts";
 import { unlessThrown } from "../../../kernel/util/unless-thrown.ts";

@@ -2,7 +2,7 @@
  * `viewstampJobs` as its clients see it.
  * @module
  */
-import type { Signature } from "../../../kernel/machine/signature.ts";
+import type { Signature } from "../../../kernel/machine/definitions/signature.ts";
 import { type CallName, callsOf } from "./call-table.ts";
 import { lowestVersion } from "./lowest-version.ts";
 import { errorOf } from "./refusals.ts";

@@ -2,7 +2,7 @@
  * Reads the whole result of one step, message or child, which the timeline shows only if it is small.
  * @module
  */
-import type { QueryContext } from "../../../kernel/machine/definition.ts";
+import type { QueryContext } from "../../../kernel/machine/definitions/definition.ts";
 import type { ReadStepInput, StepRef, StepResult } from "./control-calls.ts";
 import { wholeDateOf } from "./execution.ts";
 import { Journal } from "./journal/journal.ts";

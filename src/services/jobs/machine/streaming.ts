@@ -2,7 +2,7 @@
  * How a worker writes a job's stream, and how it is read (docs/internals/jobs.md#streams).
  * @module
  */
-import type { QueryContext } from "../../../kernel/machine/definition.ts";
+import type { QueryContext } from "../../../kernel/machine/definitions/definition.ts";
 import { decodeValue } from "../../../kernel/protocol/codec/values.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 import type { JobRef } from "./calls.ts";

@@ -2,8 +2,9 @@
  * What `locks` offers to a commit.
  * @module
  */
-import type { CommandContext } from "../../../kernel/machine/definition.ts";
-import type { Carrier } from "../../../kernel/machine/participants.ts";
+
+import type { Carrier } from "../../../kernel/machine/contracts/participants.ts";
+import type { CommandContext } from "../../../kernel/machine/definitions/definition.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 
 /** A lock as its holder knows it. */

@@ -3,7 +3,7 @@
  * and it starts again from zero when a snapshot is restored.
  * @module
  */
-import type { Gauge } from "../../../kernel/machine/definition.ts";
+import type { Gauge } from "../../../kernel/machine/definitions/definition.ts";
 
 const BOUNDS_MS: readonly number[] = [1, 5, 25, 100, 500, 2500, 10_000, 60_000, 600_000];
 

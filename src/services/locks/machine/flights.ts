@@ -6,7 +6,7 @@
  * of callers times the result's size.
  * @module
  */
-import type { CommandContext, StepContext } from "../../../kernel/machine/definition.ts";
+import type { CommandContext, StepContext } from "../../../kernel/machine/definitions/definition.ts";
 import { MachineError } from "../../../kernel/protocol/errors.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 import { VersionedMap } from "../../../kernel/util/versioned-map.ts";

@@ -3,7 +3,7 @@
  * @module
  */
 import * as v from "valibot";
-import { knownSynchronous } from "../../../kernel/machine/valibot-inspection.ts";
+import { knownSynchronous } from "../../../kernel/machine/checks/valibot-inspection.ts";
 import {
   type Acquisition,
   type CachedGrantId,

@@ -2,7 +2,7 @@
  * Lists holders and waiters in pages, because a reply has a size limit and the number of locks has none.
  * @module
  */
-import type { QueryContext } from "../../../kernel/machine/definition.ts";
+import type { QueryContext } from "../../../kernel/machine/definitions/definition.ts";
 import { covers, EVERY_NAME } from "../../../kernel/protocol/access.ts";
 import type { ExclusiveHolder, ListCursor, Listed, ListPage } from "./messages.ts";
 import { semaphoreName, shownName } from "./names.ts";

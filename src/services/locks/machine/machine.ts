@@ -4,13 +4,19 @@
  */
 
 import * as v from "valibot";
-import { builtIn, withOwnParts } from "../../../kernel/machine/built-in.ts";
-import { command, defineMachine, query } from "../../../kernel/machine/define.ts";
-import type { Command, CommandDeclaration, Machine, Query, StepContext } from "../../../kernel/machine/definition.ts";
-import { withHints } from "../../../kernel/machine/hints.ts";
-import { withShortcut } from "../../../kernel/machine/input.ts";
-import { withOperations } from "../../../kernel/machine/participants.ts";
-import { revised } from "../../../kernel/machine/revisions.ts";
+import { withShortcut } from "../../../kernel/machine/checks/input.ts";
+import { withHints } from "../../../kernel/machine/contracts/hints.ts";
+import { withOperations } from "../../../kernel/machine/contracts/participants.ts";
+import { revised } from "../../../kernel/machine/contracts/revisions.ts";
+import { builtIn, withOwnParts } from "../../../kernel/machine/definitions/built-in.ts";
+import { command, defineMachine, query } from "../../../kernel/machine/definitions/define.ts";
+import type {
+  Command,
+  CommandDeclaration,
+  Machine,
+  Query,
+  StepContext,
+} from "../../../kernel/machine/definitions/definition.ts";
 import { freeAfterSettling, outstandingNotices, refill, settle, survey } from "./cached-grants.ts";
 import type { LockOperations } from "./carrier.ts";
 import { grantHeld, releaseAll } from "./commit.ts";

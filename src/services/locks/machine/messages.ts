@@ -3,7 +3,7 @@
  * @module
  */
 import * as v from "valibot";
-import type { ClientParts } from "../../../kernel/machine/definition.ts";
+import type { ClientParts } from "../../../kernel/machine/definitions/definition.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 
 const ADDED_IN_VERSION_2: readonly string[] = [

@@ -3,7 +3,7 @@
  * @module
  */
 import * as v from "valibot";
-import type { StateRestoration } from "../../../kernel/machine/definition.ts";
+import type { StateRestoration } from "../../../kernel/machine/definitions/definition.ts";
 import { badMessage } from "../../../kernel/protocol/codec/bytes.ts";
 import { VersionedMap } from "../../../kernel/util/versioned-map.ts";
 import { flightSliceSchema } from "./flight-schemas.ts";

@@ -3,8 +3,8 @@
  * @module
  */
 
-import { definitionsOf } from "../../../kernel/machine/chain.ts";
-import type { AnyMachine } from "../../../kernel/machine/definition.ts";
+import { definitionsOf } from "../../../kernel/machine/definitions/chain.ts";
+import type { AnyMachine } from "../../../kernel/machine/definitions/definition.ts";
 import { kv } from "../../../services/kv/machine.ts";
 import { locks } from "../../../services/locks/machine/machine.ts";
 

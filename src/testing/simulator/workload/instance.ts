@@ -3,16 +3,16 @@
  * @module
  */
 
-import { chainOf } from "../../../kernel/machine/chain.ts";
-import { checkMachines } from "../../../kernel/machine/combine.ts";
-import type { AnyMachine } from "../../../kernel/machine/definition.ts";
-import type { MachineFault, Parts } from "../../../kernel/machine/parts.ts";
+import { chainOf } from "../../../kernel/machine/definitions/chain.ts";
+import { checkMachines } from "../../../kernel/machine/definitions/combine.ts";
+import type { AnyMachine } from "../../../kernel/machine/definitions/definition.ts";
+import type { MachineFault, Parts } from "../../../kernel/machine/definitions/parts.ts";
 import { Combination } from "../../../kernel/machine/replicated.ts";
-import { rowsOf } from "../../../kernel/machine/table.ts";
-import { hasTables } from "../../../kernel/machine/table-state.ts";
+import { rowsOf } from "../../../kernel/machine/tables/table.ts";
+import { hasTables } from "../../../kernel/machine/tables/table-state.ts";
 import { encodeValue } from "../../../kernel/protocol/codec/values.ts";
 import { standingIn } from "../../../kernel/protocol/machine-versions.ts";
-import { withSystem } from "../../../services/gateway/assembly.ts";
+import { withSystem } from "../../../services/assembly/machines.ts";
 
 export class Instance {
   readonly machine: Combination;

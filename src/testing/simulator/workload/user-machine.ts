@@ -3,8 +3,8 @@
  * repeatedly restored from snapshots. All must give the same replies, and end with the same state.
  * @module
  */
-import type { AnyMachine } from "../../../kernel/machine/definition.ts";
-import type { MachineFault } from "../../../kernel/machine/parts.ts";
+import type { AnyMachine } from "../../../kernel/machine/definitions/definition.ts";
+import type { MachineFault } from "../../../kernel/machine/definitions/parts.ts";
 import { decodeNotice, decodeReply } from "../../../kernel/protocol/calls.ts";
 import { decodeValue } from "../../../kernel/protocol/codec/values.ts";
 import type { Applied, MachineVersion, ReplicatedMachine } from "../../../kernel/protocol/machine.ts";

@@ -4,7 +4,7 @@
  */
 
 import { typedClient } from "../../../kernel/client/connect.ts";
-import type { AnyMachine } from "../../../kernel/machine/definition.ts";
+import type { AnyMachine } from "../../../kernel/machine/definitions/definition.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { invalidOption } from "../../../kernel/protocol/option-checks.ts";
 import type { ClientProcess, Workload } from "./contract.ts";

@@ -9,7 +9,7 @@ import { decodeReply, encodeCall } from "../../../../src/kernel/protocol/calls.t
 import { seedIn } from "../../../../src/kernel/protocol/codec/seed-body.ts";
 import { featureLevel } from "../../../../src/kernel/protocol/machine-versions.ts";
 import { ReplicatedState } from "../../../../src/kernel/rsm/state/state.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { CoreCluster } from "../core-cluster.ts";
 import { open, replies } from "../kit.ts";

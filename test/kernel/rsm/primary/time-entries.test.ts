@@ -7,7 +7,7 @@ import { replicated } from "../../../../src/kernel/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../../src/kernel/protocol/calls.ts";
 import { decodeValue } from "../../../../src/kernel/protocol/codec/values.ts";
 import { SYSTEM_MACHINE } from "../../../../src/kernel/protocol/machine-versions.ts";
-import { systemOfServices } from "../../../../src/services/gateway/system.ts";
+import { systemOfServices } from "../../../../src/services/assembly/system.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { fc, WITH_ERROR } from "../../../harness/properties.ts";
 import { sample } from "../../../harness/seeds.ts";

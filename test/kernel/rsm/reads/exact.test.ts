@@ -2,9 +2,9 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../../src/kernel/machine/define.ts";
-import { KeyRanges } from "../../../../src/kernel/machine/key-ranges.ts";
-import { Table } from "../../../../src/kernel/machine/table.ts";
+import { command, defineMachine, query } from "../../../../src/kernel/machine/definitions/define.ts";
+import { KeyRanges } from "../../../../src/kernel/machine/read-sets/key-ranges.ts";
+import { Table } from "../../../../src/kernel/machine/tables/table.ts";
 import { Random } from "../../../../src/testing/simulator/world/random.ts";
 import { SEED } from "../../../harness/seeds.ts";
 import { Primary } from "./primary.ts";

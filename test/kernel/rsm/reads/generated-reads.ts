@@ -1,7 +1,7 @@
 // A machine whose commands and queries are lists of generated steps, for the tests of exact live queries.
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../../src/kernel/machine/define.ts";
-import { Table } from "../../../../src/kernel/machine/table.ts";
+import { command, defineMachine, query } from "../../../../src/kernel/machine/definitions/define.ts";
+import { Table } from "../../../../src/kernel/machine/tables/table.ts";
 import type { Random } from "../../../../src/testing/simulator/world/random.ts";
 
 const byRest = (row) => (row % 5 === 0 ? undefined : [row % 3]);

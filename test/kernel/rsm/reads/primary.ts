@@ -5,7 +5,7 @@ import { fingerprintOf } from "../../../../src/kernel/protocol/fingerprint.ts";
 import { CORE_DEFAULTS } from "../../../../src/kernel/protocol/options.ts";
 import { Subscriptions } from "../../../../src/kernel/rsm/reads/subscriptions.ts";
 import { SliceScheduler } from "../../../../src/kernel/rsm/scheduler.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 
 export class Primary {
   readonly machine;

@@ -10,7 +10,7 @@ import { holdTexts } from "../../../../src/kernel/protocol/hold-text.ts";
 import { featureLevel, SYSTEM_MACHINE, versionOf } from "../../../../src/kernel/protocol/machine-versions.ts";
 import { ROLLBACK_FLOOR } from "../../../../src/kernel/protocol/release.ts";
 import { nodeAnswer, reportOf } from "../../../../src/services/app/cluster-report.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 import { Random } from "../../../../src/testing/simulator/world/random.ts";
 import { sample } from "../../../harness/seeds.ts";
 import { refusalOf } from "../builds.ts";

@@ -8,7 +8,7 @@ import { replicated } from "../../../../src/kernel/machine/replicated.ts";
 import { decodeReply, encodeCall } from "../../../../src/kernel/protocol/calls.ts";
 import { featureLevel, SYSTEM_MACHINE, versionOf } from "../../../../src/kernel/protocol/machine-versions.ts";
 import { SeededRandom } from "../../../../src/kernel/util/random.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 import { sample } from "../../../harness/seeds.ts";
 import { tableDigests } from "../../../harness/table-digests.ts";
 import { CoreCluster } from "../core-cluster.ts";

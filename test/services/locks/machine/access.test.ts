@@ -1,6 +1,6 @@
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { accessOf, queryContext } from "../../../../src/kernel/machine/access.ts";
+import { accessOf, queryContext } from "../../../../src/kernel/machine/definitions/access.ts";
 import { locks } from "../../../../src/services/locks/machine/machine.ts";
 
 const options = { xid: 1, mode: "exclusive", owner: "", keep: false, ageMs: 0, how: "wait" };

@@ -1,7 +1,7 @@
 // An input that skips its schema must be one that the schema accepts, or replicas of two releases would disagree.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
-import { parseInFull } from "../../../../src/kernel/machine/input.ts";
+import { parseInFull } from "../../../../src/kernel/machine/checks/input.ts";
 import { isGrantId, isPlainAcquisition } from "../../../../src/services/locks/machine/fast-validation.ts";
 import { acquisitionSchema, grantIdSchema } from "../../../../src/services/locks/machine/input-schemas.ts";
 

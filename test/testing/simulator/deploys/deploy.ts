@@ -10,7 +10,7 @@ import { DRIVER_LIMITS } from "../../../../src/kernel/replica/contract.ts";
 import { realCoreFactory } from "../../../../src/kernel/replica/core-factory.ts";
 import type { Core } from "../../../../src/kernel/rsm/core.ts";
 import { reportOf } from "../../../../src/services/app/cluster-report.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 import { askState } from "../../../../src/testing/simulator/oracle/replay.ts";
 import type { Rule } from "../../../../src/testing/simulator/oracle/rule.ts";
 import { RULES } from "../../../../src/testing/simulator/oracle/rules.ts";

@@ -1,8 +1,8 @@
 // Generates the successive files of one machine. Each has some edits more than the one before.
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../../src/kernel/machine/define.ts";
-import type { AnyMachine } from "../../../../src/kernel/machine/definition.ts";
-import { Table } from "../../../../src/kernel/machine/table.ts";
+import { command, defineMachine, query } from "../../../../src/kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../../../src/kernel/machine/definitions/definition.ts";
+import { Table } from "../../../../src/kernel/machine/tables/table.ts";
 import { MachineError } from "../../../../src/kernel/protocol/errors.ts";
 import type { Random } from "../../../../src/testing/simulator/world/random.ts";
 

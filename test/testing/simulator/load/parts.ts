@@ -7,7 +7,7 @@
 import { replicated } from "../../../../src/kernel/machine/replicated.ts";
 import { DRIVER_LIMITS } from "../../../../src/kernel/replica/contract.ts";
 import { realCoreFactory } from "../../../../src/kernel/replica/core-factory.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 import { viewstampJobs } from "../../../../src/services/jobs/machine/machine.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { locks } from "../../../../src/services/locks/machine/machine.ts";

@@ -3,9 +3,9 @@
  * @module
  */
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../../src/kernel/machine/define.ts";
-import type { AnyMachine } from "../../../../src/kernel/machine/definition.ts";
-import { Table } from "../../../../src/kernel/machine/table.ts";
+import { command, defineMachine, query } from "../../../../src/kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../../../src/kernel/machine/definitions/definition.ts";
+import { Table } from "../../../../src/kernel/machine/tables/table.ts";
 
 const call = v.object({ key: v.string(), ms: v.optional(v.number(), 0), note: v.optional(v.string(), "") });
 

@@ -6,7 +6,7 @@ import { startCore } from "../../../../src/kernel/client/core.ts";
 import { replicated } from "../../../../src/kernel/machine/replicated.ts";
 import { encodeCall } from "../../../../src/kernel/protocol/calls.ts";
 import { CLIENT_SERVICES } from "../../../../src/services/app/services.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 import { GATEWAY_MACHINE } from "../../../../src/services/gateway/calls.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { tally } from "../../../harness/tally.ts";

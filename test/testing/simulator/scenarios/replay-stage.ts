@@ -2,7 +2,7 @@
 
 import * as v from "valibot";
 import { startCore } from "../../../../src/kernel/client/core.ts";
-import { command, defineMachine } from "../../../../src/kernel/machine/define.ts";
+import { command, defineMachine } from "../../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../../src/kernel/machine/replicated.ts";
 import { CLIENT_SERVICES } from "../../../../src/services/app/services.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";

@@ -2,10 +2,10 @@
 
 import * as v from "valibot";
 import { startCore } from "../../../../src/kernel/client/core.ts";
-import { command, defineMachine, query } from "../../../../src/kernel/machine/define.ts";
+import { command, defineMachine, query } from "../../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../../src/kernel/machine/replicated.ts";
 import { CLIENT_SERVICES } from "../../../../src/services/app/services.ts";
-import { withSystem } from "../../../../src/services/gateway/assembly.ts";
+import { withSystem } from "../../../../src/services/assembly/machines.ts";
 import { kv } from "../../../../src/services/kv/machine.ts";
 import { tally } from "../../../harness/tally.ts";
 import { Stage } from "./stage.ts";

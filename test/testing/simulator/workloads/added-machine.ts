@@ -4,8 +4,8 @@
  */
 
 import * as v from "valibot";
-import { command, defineMachine } from "../../../../src/kernel/machine/define.ts";
-import type { AnyMachine } from "../../../../src/kernel/machine/definition.ts";
+import { command, defineMachine } from "../../../../src/kernel/machine/definitions/define.ts";
+import type { AnyMachine } from "../../../../src/kernel/machine/definitions/definition.ts";
 import { ViewstampError } from "../../../../src/kernel/protocol/errors.ts";
 import type { ClientProcess, Violated } from "../../../../src/testing/simulator/workload/contract.ts";
 import type { LoadFactory } from "./load.ts";

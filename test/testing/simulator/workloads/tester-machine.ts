@@ -4,8 +4,8 @@
  * @module
  */
 import * as v from "valibot";
-import { command, defineMachine, query } from "../../../../src/kernel/machine/define.ts";
-import type { Command, Machine, Query } from "../../../../src/kernel/machine/definition.ts";
+import { command, defineMachine, query } from "../../../../src/kernel/machine/definitions/define.ts";
+import type { Command, Machine, Query } from "../../../../src/kernel/machine/definitions/definition.ts";
 
 export interface TesterState {
   /** The machine version that this state belongs to. */

@@ -4,7 +4,7 @@
  */
 import { h } from "preact";
 import type { NodeStatus } from "../../../../kernel/protocol/client-messages.ts";
-import { THRESHOLDS } from "../../../../services/gateway/use-texts.ts";
+import { THRESHOLDS } from "../../../../services/assembly/use-texts.ts";
 import type { JobProblems, NodeRow, Overview } from "../api.ts";
 import { isBehindProxy } from "./api-client.ts";
 import { Chart } from "./chart.ts";

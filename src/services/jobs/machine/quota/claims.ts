@@ -3,8 +3,8 @@
  * @module
  */
 
-import type { Command } from "../../../../kernel/machine/definition.ts";
-import { withHints as withAnyHints } from "../../../../kernel/machine/hints.ts";
+import { withHints as withAnyHints } from "../../../../kernel/machine/contracts/hints.ts";
+import type { Command } from "../../../../kernel/machine/definitions/definition.ts";
 import type { Need } from "../../../../kernel/protocol/access.ts";
 import type { SessionId } from "../../../../kernel/protocol/session.ts";
 import type { AddInput, JobRef, WorkInput } from "../calls.ts";

@@ -2,8 +2,8 @@
  * What the jobs machine and the primary tell each other about memory (docs/internals/resources.md).
  * @module
  */
-import type { Account } from "../../../../kernel/machine/account.ts";
-import type { Hints } from "../../../../kernel/machine/hints.ts";
+import type { Account } from "../../../../kernel/machine/contracts/account.ts";
+import type { Hints } from "../../../../kernel/machine/contracts/hints.ts";
 import type { CallAccess } from "../../../../kernel/protocol/access.ts";
 import type { Counted } from "../../../../kernel/protocol/machine-memory.ts";
 import type { SessionId } from "../../../../kernel/protocol/session.ts";

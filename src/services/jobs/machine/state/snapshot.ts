@@ -4,7 +4,7 @@
  * @module
  */
 
-import type { StateRestoration } from "../../../../kernel/machine/definition.ts";
+import type { StateRestoration } from "../../../../kernel/machine/definitions/definition.ts";
 import { Reader, Writer } from "../../../../kernel/protocol/codec/bytes.ts";
 import type { SessionId } from "../../../../kernel/protocol/session.ts";
 import type { FinishedState } from "../calls.ts";

@@ -3,15 +3,15 @@
  * @module
  */
 
-import { withOwnParts } from "../../../../../src/kernel/machine/built-in.ts";
+import { withOwnParts } from "../../../../../src/kernel/machine/definitions/built-in.ts";
 import type {
   AnyMachine,
   Command,
   CommandContext,
   SessionEndContext,
   StepContext,
-} from "../../../../../src/kernel/machine/definition.ts";
-import type { OwnParts } from "../../../../../src/kernel/machine/parts.ts";
+} from "../../../../../src/kernel/machine/definitions/definition.ts";
+import type { OwnParts } from "../../../../../src/kernel/machine/definitions/parts.ts";
 import { type LockCommands, type LockMachine, locks } from "../../../../../src/services/locks/machine/machine.ts";
 import type { LockTable } from "../../../../../src/services/locks/machine/state.ts";
 import type { Violated } from "../../../../../src/testing/simulator/workload/contract.ts";

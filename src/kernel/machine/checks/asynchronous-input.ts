@@ -1,0 +1,113 @@
+/**
+ * A node's search for an asynchronous schema, for input that is not in the log. It goes further than a client's, whose
+ * bundle must stay small.
+ * @module
+ */
+import { unlessThrown } from "../../util/unless-thrown.ts";
+import { isBuiltInCall } from "../definitions/built-in.ts";
+import { chainOf } from "../definitions/chain.ts";
+import type { AnyMachine, Schema } from "../definitions/definition.ts";
+import { ASYNCHRONOUS, guardedParse, type InputIssue, type ParsedInput, parseNewInput } from "./input.ts";
+import { isThenable } from "./thenable.ts";
+import { mayReachPromise } from "./valibot-inspection.ts";
+
+type Callback = (...given: unknown[]) => unknown;
+
+/** What a type of arktype has in `internal`. */
+interface ArkNode {
+  (input: unknown): unknown;
+  transform(map: (kind: string, inner: Inner) => Inner): ArkNode;
+}
+
+interface Inner {
+  readonly predicate?: Callback;
+  readonly morphs?: readonly (ArkNode | Callback)[];
+}
+
+/** Set by a probe. Parsing is synchronous, so one flag is enough. */
+let sawPromise = false;
+const probes: WeakMap<Schema, ArkNode | undefined> = new WeakMap();
+
+const suspects: WeakSet<Schema> = new WeakSet();
+
+/** Must be called for a user's machine before its input is parsed. */
+export function noteSchemasOf(machine: AnyMachine): void {
+  for (const { commands, queries } of chainOf(machine))
+    for (const call of [...Object.values(commands), ...Object.values(queries)])
+      if (!isBuiltInCall(call) && mayReachPromise(call.schema)) suspects.add(call.schema);
+}
+
+/** Whether parsing some input might make a promise. No built-in schema can, and few of valibot can. */
+export function mayMakePromise(schema: Schema): boolean {
+  return suspects.has(schema);
+}
+
+/** Like `parseNewInput`, but also finds a promise in the output, and one that arktype takes for "valid". */
+export function parseOnNode(schema: Schema, input: unknown): ParsedInput {
+  const parsed = parseNewInput(schema, input);
+  if ("issue" in parsed || !mayMakePromise(schema)) return parsed;
+  return holdsPromise(parsed.value) || narrowsByPromise(schema, input) ? { issue: ASYNCHRONOUS } : parsed;
+}
+
+/** The issue if the schema turns out to be asynchronous for this input. Never throws. */
+export function asynchronousIssue(schema: Schema, input: unknown): InputIssue | undefined {
+  if (!mayMakePromise(schema)) return undefined;
+  // If the schema throws, execution throws the same error, and reports it.
+  const parsed = unlessThrown(() => parseOnNode(schema, input));
+  return parsed !== undefined && "issue" in parsed && parsed.issue === ASYNCHRONOUS ? ASYNCHRONOUS : undefined;
+}
+
+/** Looks only into plain data. An instance of a class may keep a promise for its own ends. */
+function holdsPromise(output: unknown): boolean {
+  if (typeof output !== "object") return false;
+  const found = new Set([output]);
+  let hasPromise = false;
+  // The search goes on after the first promise, because `isThenable` also suppresses the rejection of each.
+  for (const value of found) {
+    if (value === null) continue;
+    if (isThenable(value)) hasPromise = true;
+    else for (const item of itemsOf(value)) if (typeof item === "object") found.add(item);
+  }
+  return hasPromise;
+}
+
+function itemsOf(value: object): Iterable<unknown> {
+  if (value instanceof Map || value instanceof Set) return [...value];
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return Array.isArray(value) || prototype === Object.prototype || prototype === null ? Object.values(value) : [];
+}
+
+/** Arktype treats the promise of a `narrow` or `filter` as "valid". */
+function narrowsByPromise(schema: Schema, input: unknown): boolean {
+  if (!probes.has(schema))
+    probes.set(
+      schema,
+      unlessThrown(() => probeOf(schema)),
+    );
+  const probe = probes.get(schema);
+  sawPromise = false;
+  if (probe !== undefined) unlessThrown(() => guardedParse(schema, () => probe(input)));
+  return sawPromise;
+}
+
+/** A copy whose predicates set `sawPromise`; `undefined` for another library, and for a type without predicates. */
+function probeOf(schema: Schema): ArkNode | undefined {
+  if ((schema["~standard"] as { vendor?: unknown }).vendor !== "arktype") return undefined;
+  let hasPredicate = false;
+  const watch = (kind: string, inner: Inner): Inner => {
+    const { predicate, morphs } = inner;
+    // `transform` does not enter the types that check a morph's output.
+    if (morphs !== undefined)
+      return { ...inner, morphs: morphs.map((step) => ("transform" in step ? step.transform(watch) : step)) };
+    if (kind !== "predicate" || predicate === undefined) return inner;
+    hasPredicate = true;
+    const watched: Callback = (data, context) => {
+      const result = predicate(data, context);
+      if (isThenable(result)) sawPromise = true;
+      return result;
+    };
+    return { ...inner, predicate: watched };
+  };
+  const probe = (schema as unknown as { internal: ArkNode }).internal.transform(watch);
+  return hasPredicate ? probe : undefined;
+}

@@ -1,0 +1,64 @@
+/**
+ * Finds the fields of an input that its schema ignores. A client with an edited definition sends none that its own
+ * schema ignores, so a node with the old code knows that it would lose a field if its schema ignores one.
+ * @module
+ */
+import { encodeValue } from "../../protocol/codec/values.ts";
+import { unlessThrown } from "../../util/unless-thrown.ts";
+import type { Schema } from "../definitions/definition.ts";
+import { parseInput } from "./input.ts";
+
+/** Each costs a parse. */
+const MAX_TRIED_FIELDS = 32;
+
+/**
+ * The input without the fields on which the schema's output does not depend; the input itself if it has none. Only the
+ * output is compared, so this holds for every library, and for a schema that renames fields.
+ */
+export function withoutIgnored(schema: Schema, input: unknown): unknown {
+  const output = outputOf(schema, input);
+  const kept = new Set(unlessThrown(() => pathsIn(output?.value, "")));
+  const absent = new Set(unlessThrown(() => pathsIn(input, ""))).difference(kept);
+  if (output === undefined || absent.size === 0) return input;
+  const wanted = textOf(output);
+  return absent
+    .values()
+    .take(MAX_TRIED_FIELDS)
+    .reduce((rest: unknown, path) => {
+      const less = without(rest, "", path);
+      return wanted !== undefined && textOf(outputOf(schema, less)) === wanted ? less : rest;
+    }, input);
+}
+
+function outputOf(schema: Schema, input: unknown): { readonly value: unknown } | undefined {
+  const parsed = unlessThrown(() => parseInput(schema, input));
+  return parsed !== undefined && "value" in parsed ? parsed : undefined;
+}
+
+function textOf(output: object | undefined): string | undefined {
+  return output && unlessThrown(() => encodeValue(output).join());
+}
+
+/** The items of a collection share one path, so that a long list takes no more tries than one item. */
+function pathsIn(value: unknown, at: string): string[] {
+  if (Array.isArray(value) || value instanceof Set || value instanceof Map)
+    return [...value.values()].flatMap((item) => pathsIn(item, at));
+  if (!isPlainObject(value)) return [];
+  return Object.entries(value).flatMap(([key, own]) =>
+    own === undefined ? [] : [`${at}.${key}`, ...pathsIn(own, `${at}.${key}`)],
+  );
+}
+
+function without(value: unknown, at: string, path: string): unknown {
+  const item = (one: unknown): unknown => without(one, at, path);
+  if (Array.isArray(value)) return value.map(item);
+  if (value instanceof Set) return new Set(value.values().map(item));
+  if (value instanceof Map) return new Map(value.entries().map(([key, one]) => [key, item(one)]));
+  if (!isPlainObject(value)) return value;
+  const rest = Object.entries(value).filter(([key]) => `${at}.${key}` !== path);
+  return Object.fromEntries(rest.map(([key, own]) => [key, without(own, `${at}.${key}`, path)]));
+}
+
+function isPlainObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null && !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value);
+}

@@ -1,0 +1,26 @@
+/**
+ * A machine's running count of its memory. The quota uses it instead of measuring what `snapshot` yields.
+ * @module
+ */
+import type { Counted } from "../../protocol/machine-memory.ts";
+import type { StepContext } from "../definitions/definition.ts";
+
+/** All figures are upper estimates. The primary reads them after every entry, so only `parts` may take a loop. */
+export interface Account<State> {
+  /** False for a state that a borrowing machine has built itself. Such a state is measured. */
+  readonly covers?: (state: State) => boolean;
+  /** The whole state, with its indexes and what `onTick` can free. */
+  readonly bytes: (state: State) => number;
+  /** How `bytes` divides. Execution depends on `droppableBytes`, so a change to it needs a new machine version. */
+  readonly count?: (state: State) => Partial<Omit<Counted, "bytes">>;
+  readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number, isHeldBack: boolean]>;
+  /** Executes a tick that `Admitter.takeTick` has proposed. Every replica runs it at the same entry. */
+  readonly onTick?: (state: State, body: object, ctx: StepContext) => void;
+}
+
+type Snapshot<State> = (state: State) => Iterator<unknown>;
+
+/** The account travels with the `snapshot` function, so a machine that borrows one gets both. */
+export function withAccount<State>(snapshot: Snapshot<State>, account: Account<NoInfer<State>>): Snapshot<State> {
+  return Object.assign((state: State) => snapshot(state), { account });
+}

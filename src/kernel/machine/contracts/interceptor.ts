@@ -1,0 +1,56 @@
+/**
+ * Lets `Services.intercept` stand in front of all machines, so that it can call them and see their notices.
+ * @module
+ */
+import type { CallAccess } from "../../protocol/access.ts";
+import { type Call, decodeCall } from "../../protocol/calls.ts";
+import type { Applied, Asker, EntryContext, Exception, Notice, Tick } from "../../protocol/machine.ts";
+import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import type { SessionId } from "../../protocol/session.ts";
+import type { CallKind } from "../definitions/access.ts";
+
+/** The arguments of `MachineExecution.query`, apart from the call. */
+export interface QueryRequest {
+  readonly now: number;
+  readonly calendarOffset: number | undefined;
+  readonly guessedOffset?: number | undefined;
+  readonly asker: Asker | undefined;
+  readonly onThrown: ((thrown: Exception) => void) | undefined;
+  readonly onTimeRead: (() => void) | undefined;
+}
+
+export type Reached = Omit<Call, "input">;
+
+/** The methods of `ReplicatedMachine` that reach handlers. A call is `undefined` if its bytes could not be decoded. */
+export interface Executor {
+  apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied;
+  query(call: Call | undefined, request: QueryRequest): Uint8Array;
+  access(kind: CallKind, call: Call | undefined): CallAccess;
+  /** The calls of machines that this call runs, or whose powers it uses. */
+  reaches(call: Call | undefined): readonly Reached[];
+  refusal(call: Call | undefined): string | undefined;
+  endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
+  tick(context: EntryContext, tick: Tick): readonly Notice[];
+  outstanding(session: SessionId): readonly Uint8Array[];
+}
+
+/** The state and version of a running machine. */
+export interface Running<State = object> {
+  readonly state: State;
+  readonly version: number;
+}
+
+/** The last call that wraps another. Several steps in a row need it, and no handler gets it or can change it. */
+let lastWrapper: { readonly bytes: Uint8Array; readonly call: Call } | undefined;
+
+/** `undefined` if the bytes are not a valid call. The log contains whatever clients sent. */
+export function tryDecodeCall(bytes: Uint8Array): Call | undefined {
+  if (lastWrapper?.bytes === bytes) return lastWrapper.call;
+  try {
+    const call = decodeCall(bytes);
+    if (call.machine === SYSTEM_MACHINE && Object(call.input).body instanceof Uint8Array) lastWrapper = { bytes, call };
+    return call;
+  } catch {
+    return undefined;
+  }
+}

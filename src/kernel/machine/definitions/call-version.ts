@@ -1,0 +1,57 @@
+/**
+ * The machine version in which a client sends a call. A cluster accepts the call once it runs that version.
+ * @module
+ */
+
+import { unlessThrown } from "../../util/unless-thrown.ts";
+import { withoutIgnored } from "../checks/ignored-input.ts";
+import type { AnyMachine, VersionedInput } from "./definition.ts";
+
+type Versioned = Pick<AnyMachine, "version"> &
+  Partial<Pick<AnyMachine, "since" | "commands" | "queries" | "previous" | "migrate" | "client">>;
+
+/** Whether the definition also runs older versions. */
+export function isEdited({ version, since = version }: Pick<AnyMachine, "version" | "since">): boolean {
+  return since < version;
+}
+
+export function versionedInput(machine: Versioned, name: string, given: unknown): VersionedInput {
+  const { client, version } = machine;
+  const schema = isEdited(machine) ? (machine.commands?.[name] ?? machine.queries?.[name])?.schema : undefined;
+  const input = schema === undefined ? given : withoutIgnored(schema, given);
+  if (client?.lowestVersion !== undefined) return client.lowestVersion(name, input) ?? { version, input };
+  let lowest = machine;
+  while (isUnchanged(lowest, name)) lowest = lowest.previous as AnyMachine;
+  return { version: lowest.since ?? lowest.version, input };
+}
+
+/** The lowest version that executes any call; 0 if there is no call, or if `lowestVersion` needs the input to tell. */
+export function lowestCallVersion(machine: AnyMachine): number {
+  const names = Object.keys({ ...machine.commands, ...machine.queries });
+  const versions = unlessThrown(() => names.map((name) => versionedInput(machine, name, undefined).version)) ?? [];
+  return versions.length === 0 ? 0 : Math.min(...versions);
+}
+
+/**
+ * Compares objects, because equal source text may close over different values. A `migrate` that converts the state, say
+ * from euros to cents, may change what any call means.
+ */
+export function isUnchanged({ commands, queries, previous, migrate }: Versioned, name: string): boolean {
+  return (
+    previous !== undefined &&
+    isIdentity(migrate) &&
+    commands?.[name] === previous.commands[name] &&
+    queries?.[name] === previous.queries[name]
+  );
+}
+
+/** `(state) => state` as an arrow, a function or a method, without white space. */
+const IDENTITY = /^(?:[\w$]*\()?([\w$]+)\)?(?:=>\1|(?:=>)?\{return\1;?\})$/;
+
+/**
+ * Reads the source, because a client has no state on which to try it. A wrong `false` only refuses calls until the
+ * switch.
+ */
+export function isIdentity(migrate: unknown): boolean {
+  return Object(migrate).keepsState ?? IDENTITY.test(String(migrate).replace(/\s/g, ""));
+}

@@ -1,0 +1,185 @@
+/**
+ * One run of a user's handler or hook, under the rules that keep replicas equal (docs/internals/machines.md#guards).
+ * @module
+ */
+
+import type { EntryContext } from "../../protocol/machine.ts";
+import { ORIGIN, type Viewstamp } from "../../protocol/view.ts";
+import { keyDigest } from "../../util/digests.ts";
+import { LostChanges } from "../checks/lost-changes.ts";
+import { endTraps } from "../checks/row-traps.ts";
+import { RowWatch } from "../checks/row-watch.ts";
+import type { Parts } from "../definitions/parts.ts";
+import { PlainState } from "../plain/plain-state.ts";
+import { Transaction } from "../plain/transaction.ts";
+import { MapTransaction } from "../runner/map-transaction.ts";
+import { BorrowedFields, type NewFields } from "../runner/new-fields.ts";
+import { TableState } from "../tables/table-state.ts";
+import { replaceGlobals, restoreGlobals } from "./globals.ts";
+import { type Source, type Stream, uuidOf } from "./random-streams.ts";
+import { type HandlerRules, newestRules } from "./rules.ts";
+import { refuseInIndex, runningHandler } from "./running-handler.ts";
+import { Sfc32 } from "./step-context.ts";
+
+/** When and why a handler runs. */
+export interface Occasion {
+  /** The cluster's date. A hook that runs on one node alone has none. */
+  readonly date?: (() => number) | undefined;
+  /** The log entry, if the handler runs on every replica. */
+  readonly viewstamp?: Viewstamp | undefined;
+  /** The entry's secret streams. Without one, the numbers follow from the viewstamp. */
+  readonly secret?: ((source: Source) => Stream | undefined) | undefined;
+  /** Called when the handler reads the clock or draws a number, whether it gets the cluster's value or the host's. */
+  readonly onImpure?: (() => void) | undefined;
+}
+
+export class HandlerRun {
+  readonly #rules: HandlerRules;
+  readonly #rows: LostChanges | RowWatch | undefined;
+  readonly #maps: MapTransaction | undefined;
+  readonly #transaction: Transaction | undefined;
+  readonly #tables: TableState | undefined;
+  readonly #borrowed: BorrowedFields | undefined;
+  readonly #stored: object;
+  /** The state for the handler. */
+  readonly state: object;
+
+  /** Without `state`, the handler builds one. */
+  constructor(parts: Parts, rules: HandlerRules, occasion: Occasion, state?: object, newFields?: NewFields) {
+    const { date, viewstamp, onImpure } = occasion;
+    const { name, checks, snapshot } = parts;
+    const { isStrict } = rules;
+    this.#rules = rules;
+    if (state instanceof TableState) this.#tables = state;
+    else if (state instanceof PlainState) this.#transaction = new Transaction(state);
+    else if (rules.undoesMaps && snapshot !== undefined && state !== undefined)
+      this.#maps = MapTransaction.begin(state, rules);
+    this.#stored = this.#tables?.view() ?? this.#transaction?.state ?? state ?? {};
+    this.#borrowed = newFields && new BorrowedFields(this.#stored, newFields);
+    this.state = this.#borrowed?.state ?? this.#stored;
+    const mayHaveTables = state === undefined || this.#tables !== undefined;
+    // A state with its own `snapshot` is not copied, so it would keep the traps of rows that `migrate` moves into it.
+    const mayTrap = rules.watchesEveryRow && snapshot === undefined;
+    if (isStrict && mayHaveTables && viewstamp !== undefined && checks?.rows !== false)
+      this.#rows = mayTrap ? new RowWatch() : new LostChanges();
+    const rows = this.#rows;
+    const running = runningHandler();
+    running.rows = rows;
+    running.isLenient = !isStrict;
+    const isQuery = date !== undefined && viewstamp === undefined;
+    running.takesAnyBound = !rules.checksBounds && !isQuery;
+    running.keepsKinds = rules.keepsKinds;
+    running.keepsHoles = rules.keepsHoles;
+    if (!isStrict) return;
+    const entry = checks?.randomness === false ? undefined : viewstamp;
+    const secret = rules.usesSeed ? occasion.secret : undefined;
+    const drawing = <Value>(source: Source, draw: (stream: Stream) => Value): (() => Value | undefined) | undefined =>
+      reported(entry && drawingFrom(entry, name, source, secret, draw), onImpure);
+    replaceGlobals({
+      date: reported(checks?.clock === false ? undefined : date, onImpure),
+      reachesTemporal: rules.reachesLibraries,
+      random: drawing("", numberOf),
+      uuid: rules.usesSeed ? drawing(" uuid", uuidOf) : undefined,
+      kept: rules.reachesLibraries ? { random: drawing(" kept", numberOf) } : undefined,
+      hasProxies: rows instanceof RowWatch ? () => rows.hasTraps : this.#transaction && (() => true),
+      stringifiesGuards: this.#transaction !== undefined && rules.keepsKinds,
+    });
+  }
+
+  /** Whether a run that is not committed changes nothing. */
+  get isAtomic(): boolean {
+    return this.#tables !== undefined || this.#transaction !== undefined || this.#maps !== undefined;
+  }
+
+  /** See `Transaction.encodable`. */
+  encodable(result: unknown): unknown {
+    return this.#transaction === undefined ? result : this.#transaction.encodable(result);
+  }
+
+  /** @throws {TypeError} if a row of this state was changed but not stored */
+  checkRows(state: object): void {
+    this.#rows?.check(state);
+  }
+
+  get keepsHoles(): boolean {
+    return this.#rules.keepsHoles;
+  }
+
+  /** Keeps the changes, and reports their digest. @throws if they are unusable, and then keeps none */
+  commit({ onWrite }: EntryContext): void {
+    this.#borrowed?.store();
+    this.checkRows(this.#stored);
+    this.#tables?.commit(this.#stored, this.#rules);
+    this.#maps?.commit();
+    const digest = this.#tables?.digest(this.#rules) ?? this.#transaction?.commit();
+    if (digest !== undefined && this.#rules.isStrict) onWrite?.(digest);
+  }
+
+  /** The user's code has returned. Listeners of faults run after this, and get the real globals. */
+  leave(): void {
+    const running = runningHandler();
+    running.rows = undefined;
+    running.isLenient = false;
+    running.takesAnyBound = false;
+    running.keepsKinds = false;
+    running.keepsHoles = false;
+    restoreGlobals();
+    endTraps();
+  }
+
+  /** Leaves, and discards the changes that were not committed. */
+  end(): void {
+    this.leave();
+    this.#transaction?.end();
+    this.#maps?.end();
+  }
+}
+
+function drawingFrom<Value>(
+  entry: Viewstamp,
+  machine: string,
+  source: Source,
+  secret: Occasion["secret"],
+  draw: (stream: Stream) => Value,
+): () => Value {
+  let stream: Stream | undefined;
+  return () => {
+    refuseInIndex("a random number");
+    return draw((stream ??= secret?.(source) ?? new Sfc32(entry, keyDigest(machine + source))));
+  };
+}
+
+function numberOf(stream: Stream): number {
+  return stream.next();
+}
+
+function reported<Value>(
+  read: (() => Value) | undefined,
+  onImpure: Occasion["onImpure"],
+): (() => Value | undefined) | undefined {
+  if (onImpure === undefined) return read;
+  return () => {
+    onImpure();
+    return read?.();
+  };
+}
+
+/** Runs `init` or `migrate`, which return a state. */
+export function built<State>(parts: Parts, rules: HandlerRules, occasion: Occasion, build: () => State): State {
+  const run = new HandlerRun(parts, rules, occasion);
+  try {
+    const state = build();
+    run.checkRows(Object(state));
+    return state;
+  } finally {
+    run.end();
+  }
+}
+
+/**
+ * Runs the functions of indexes outside the log. The date and the viewstamp make the clock and `Math.random` refuse
+ * them, as they do in a command.
+ */
+export function asIndexing<Result>(parts: Parts, work: () => Result): Result {
+  return built(parts, newestRules(), { date: () => 0, viewstamp: ORIGIN }, work);
+}

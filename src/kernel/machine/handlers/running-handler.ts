@@ -1,0 +1,56 @@
+/**
+ * What tables and the wrapped globals must know about the handler that is running. Handlers are synchronous, so at most
+ * one runs at a time.
+ * @module
+ */
+import type { Key, Packed } from "../tables/rows.ts";
+
+/** Learns which copies of rows a handler gets, and which it stores. A missing or deleted row is `undefined`. */
+export interface RowObserver {
+  /** Returns what the handler gets in place of `row`. */
+  read(table: object, key: Key, row: unknown, stored: Packed | undefined): unknown;
+  /** The same data as `row`, in the form that is the fastest to encode. */
+  encodable(row: unknown): unknown;
+  wrote(table: object, key: Key, row: unknown, stored: Packed | undefined): void;
+  cleared(table: object): void;
+}
+
+export interface RunningHandler {
+  rows: RowObserver | undefined;
+  /** The handler runs under the rules from before feature level 6. */
+  isLenient: boolean;
+  /** The opposite of `HandlerRules.checksBounds`, so that bounds are checked outside a handler. */
+  takesAnyBound: boolean;
+  /** See `Keeping`. */
+  keepsKinds: boolean;
+  keepsHoles: boolean;
+  /** The function of an index is running. */
+  isIndexing: boolean;
+  /** The cluster's values for the `Math.random` and `Date.now` that a library has kept, if it gets them. */
+  keptGlobals:
+    | { readonly date: () => number | undefined; readonly random: (() => number | undefined) | undefined }
+    | undefined;
+}
+
+const KEY = /* @__PURE__ */ Symbol.for("viewstamp.runningHandler");
+
+let shared: RunningHandler | undefined;
+
+/** One object for the whole realm, because a machine and its node may have loaded different copies of this package. */
+export function runningHandler(): RunningHandler {
+  shared ??= (globalThis as { [KEY]?: RunningHandler })[KEY] ??= {
+    rows: undefined,
+    isLenient: false,
+    takesAnyBound: false,
+    keepsKinds: false,
+    keepsHoles: false,
+    isIndexing: false,
+    keptGlobals: undefined,
+  };
+  return shared;
+}
+
+/** @throws {TypeError} in the function of an index, which runs at other times on each replica */
+export function refuseInIndex(what: string): void {
+  if (runningHandler().isIndexing) throw new TypeError(`it must depend on the row alone, but it reads ${what}`);
+}

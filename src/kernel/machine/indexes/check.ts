@@ -1,0 +1,31 @@
+/**
+ * Tells whether a stored index is what its function gives, so that a restore need not build it
+ * (docs/internals/machines.md#indexes).
+ * @module
+ */
+import { keyDigest, rowDigest } from "../../util/digests.ts";
+import type { Key, Packed, Rows } from "../tables/rows.ts";
+import { entriesOrFailure, type IndexDefinition } from "./table-index.ts";
+
+/** Sums the entries that the function gives as `Rows` would, so it holds none of them and searches no tree. */
+export class IndexCheck {
+  readonly #index: IndexDefinition;
+  #size = 0;
+  #digest = 0;
+
+  constructor(index: IndexDefinition) {
+    this.#index = index;
+  }
+
+  /** Must get each row of the table once. */
+  add(key: Key, row: Packed): void {
+    for (const entry of entriesOrFailure(this.#index, key, row)) {
+      this.#size++;
+      this.#digest = (this.#digest + rowDigest(keyDigest(entry), "")) | 0;
+    }
+  }
+
+  matches({ size, digest }: Rows): boolean {
+    return size === this.#size && digest === this.#digest >>> 0;
+  }
+}

@@ -1,0 +1,35 @@
+/**
+ * Gives each function of an index its own copy of a row. A table's indexes ask for the same rows in turn, and copying a
+ * decoded row is several times as fast as decoding it again.
+ * @module
+ */
+import { type Packed, unpack } from "../tables/rows.ts";
+
+/** The last two rows, as a write has an old and a new one. Only short ones, so that a deleted row holds little memory. */
+const recent: { packed: string | undefined; row: object | undefined }[] = [
+  { packed: undefined, row: undefined },
+  { packed: undefined, row: undefined },
+];
+let oldest = 0;
+
+export function copyOfRow(packed: Packed): unknown {
+  if (typeof packed !== "string") return unpack(packed);
+  for (const one of recent) if (one.packed === packed) return { ...one.row };
+  const row = unpack(packed);
+  if (!isFlat(row)) return row;
+  const slot = recent[oldest]!;
+  oldest = 1 - oldest;
+  slot.packed = packed;
+  slot.row = row;
+  return { ...row };
+}
+
+/** Whether the value is an ordinary object whose fields hold no objects. */
+function isFlat(row: unknown): row is object {
+  if (typeof row !== "object" || row === null || Object.getPrototypeOf(row) !== Object.prototype) return false;
+  for (const name in row) {
+    const value: unknown = row[name as keyof typeof row];
+    if (typeof value === "object" && value !== null) return false;
+  }
+  return true;
+}

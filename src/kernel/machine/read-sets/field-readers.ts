@@ -1,0 +1,64 @@
+/**
+ * The live queries that have read a state's fields besides its tables. The fields count as a table whose keys are
+ * their names, so that a counter which every command raises concerns only the queries that read it.
+ * @module
+ */
+import { decodeStored, encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";
+import type { TableState } from "../tables/table-state.ts";
+import { type ReadersOwner, TableReaders } from "./table-readers.ts";
+
+export class FieldReaders<Query> {
+  readonly readers: TableReaders<Query>;
+  #encoded: Uint8Array;
+  /** What a query can learn without reading a field: the names in their order, which are tables, and the prototype. */
+  #shape = "";
+  #values: ReadonlyMap<string, Uint8Array> = new Map();
+
+  constructor(owner: ReadersOwner<Query>, state: TableState) {
+    this.readers = new TableReaders(owner, 0);
+    this.#encoded = state.encodedFields;
+    this.#decode(state);
+  }
+
+  /** Makes a handler's copy of the state report the fields that are read from it. */
+  watch(view: Record<string, unknown>): void {
+    for (const name of this.#values.keys()) {
+      let value = view[name];
+      let isRecorded = false;
+      const get = (): unknown => {
+        if (!isRecorded) this.readers.readKey(name);
+        isRecorded = true;
+        return value;
+      };
+      Object.defineProperty(view, name, { get, set: (own: unknown) => void (value = own) });
+    }
+  }
+
+  /** Reports the readers of the fields that have changed. Returns `false` if the shape has, which concerns every query. */
+  update(state: TableState, haveTablesChanged: boolean): boolean {
+    const isSame = !haveTablesChanged && areEqual(this.#encoded, state.encodedFields);
+    this.#encoded = state.encodedFields;
+    if (isSame) return true;
+    const shape = this.#shape;
+    const before = this.#values;
+    this.#decode(state);
+    if (shape !== this.#shape) return false;
+    for (const [name, bytes] of this.#values) if (!areEqual(before.get(name)!, bytes)) this.readers.wrote(name);
+    this.readers.committed(0);
+    return true;
+  }
+
+  #decode({ names: tables }: TableState): void {
+    const fields = decodeStored(this.#encoded) as Record<string, unknown>;
+    const names = Object.keys(fields);
+    const others = names.filter((name) => !tables.includes(name));
+    this.#shape = JSON.stringify([names, tables, Object.getPrototypeOf(fields) === null]);
+    this.#values = new Map(others.map((name) => [name, encodeStored(fields[name], KEEPS_ALL)]));
+  }
+}
+
+function areEqual(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false;
+  if (a !== b) for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
+  return true;
+}

@@ -1,0 +1,68 @@
+/**
+ * Tracks the hooks of one machine that are throwing. No client sees these errors, so `status` reports them. This is
+ * local to the process, and execution never consults it.
+ * @module
+ */
+import { SEE_THE_LOG } from "../../protocol/advice.ts";
+import { backoffMs } from "../../util/backoff.ts";
+import { exceptionOf } from "./exception.ts";
+
+/** The hooks that nodes call without a client's request, and the consequence when each throws. */
+const CONSEQUENCES = {
+  tick: "what is due does not happen",
+  deadline: "tick is not called",
+  calendarDeadline: "tick is not called",
+  sessionEnded: "what ended sessions held may never be released",
+  notices: "clients may miss notices after a reconnect",
+} as const;
+
+export type Hook = keyof typeof CONSEQUENCES;
+
+const FIRST_RETRY_MS = 100;
+const MAX_RETRY_MS = 30_000;
+const MAX_MESSAGE_LENGTH = 200;
+
+/** How long to wait before a tick is tried again, after this many earlier retries. */
+export function retryDelayMs(retries: number): number {
+  return backoffMs(FIRST_RETRY_MS, retries, { maxMs: MAX_RETRY_MS });
+}
+
+interface Failure {
+  /** The number of failures since the hook last returned. */
+  readonly count: number;
+  readonly message: string;
+}
+
+export class HookFailures {
+  readonly #failures: Map<Hook, Failure> = new Map();
+
+  /**
+   * Returns whether to log this failure. Only failures 1, 2, 4, 8 and so on are, because `deadline` runs after every
+   * step.
+   */
+  failed(hook: Hook, error: unknown): boolean {
+    const count = (this.#failures.get(hook)?.count ?? 0) + 1;
+    this.#failures.set(hook, { count, message: exceptionOf(error).message.slice(0, MAX_MESSAGE_LENGTH) });
+    return Number.isInteger(Math.log2(count));
+  }
+
+  succeeded(hook: Hook): void {
+    if (this.#failures.size > 0) this.#failures.delete(hook);
+  }
+
+  clear(): void {
+    this.#failures.clear();
+  }
+
+  /** How long to wait after the last tick before the next one; `undefined` unless `tick` is failing. */
+  get tickDelayMs(): number | undefined {
+    const failure = this.#failures.get("tick");
+    return failure && retryDelayMs(failure.count - 1);
+  }
+
+  problem(machine: string, hidesErrors: boolean): string | undefined {
+    for (const [hook, { message }] of this.#failures)
+      return `${hook} of machine "${machine}" throws, so ${CONSEQUENCES[hook]}; fix it in a new version of the machine: ${hidesErrors ? SEE_THE_LOG : message}`;
+    return undefined;
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Refuses a bound or a cursor that cannot be meant for a table's keys, such as `"2"` for `2`. Parts of different types
+ * have an order, so a scan would take it and give other rows. Keys that are not arrays need none of this: `Rows` checks
+ * their type.
+ * @module
+ */
+import { type Key, type KeyPart, shapeOf } from "./keys.ts";
+import type { Direction, Rows } from "./rows.ts";
+
+/** A `cursor` is a whole key, and an `end` may be the beginning of one. `parts` are matched, not compared. */
+export type BoundKind = "cursor" | "end" | "parts";
+
+const TYPE_NAMES: Readonly<Record<string, string>> = { s: "string", n: "number", b: "bigint" };
+
+/**
+ * A table may mix shapes on purpose, as with `["user", 7]` and `["tag", "red"]`, and lack one of them for a while. So a
+ * part is refused only if the scan would compare it with keys that have the table's shape.
+ * @throws {TypeError} if the first and the last key have one shape, and the bound does not fit it
+ */
+export function checkBound(rows: Rows, bound: Key, kind: BoundKind, what: string): void {
+  if (typeof bound !== "object") return;
+  const given = shapeOfBound(bound, kind);
+  rows.watcher?.usedBound(given);
+  const { shape } = rows;
+  if (shape === undefined || shape.startsWith(given)) return;
+  const at = [...given].findIndex((type, index) => type !== shape[index]);
+  const shared = bound.slice(0, at);
+  if (kind === "parts") {
+    // A value of another type may stand for "none", and then rightly matches no row.
+    const meant = converted(bound[at]!, shape[at]!);
+    if (meant === undefined) return;
+    shared.push(meant);
+  }
+  const hasShape = (key: Key | undefined): boolean => key !== undefined && shapeOf(key) === shape;
+  if (!hasShape(firstWith(rows, shared, "entries")) || !hasShape(firstWith(rows, shared, "reversed"))) return;
+  rows.watcher?.readAll();
+  throw new TypeError(`${what} must fit ${shapeText(shape)}, but is ${shapeText(shapeOf(bound))}`);
+}
+
+/** @throws {TypeError} if the end is no key but the beginning of one, which `between` would leave out */
+export function checkUpperEnd(rows: Rows, end: Key): void {
+  if (typeof end !== "object" || (firstWith(rows, end, "entries")?.length ?? 0) <= end.length) return;
+  throw new TypeError(
+    'the upper end of between is only the beginning of a stored key, and would leave that key out. Use prefix, if need be with a whole key as through: prefix(["lobby"], { through: ["lobby", 5, Infinity] })',
+  );
+}
+
+/** An infinite number stands for any rest, also as the row's key in the entry of an index. */
+function shapeOfBound(bound: readonly unknown[], kind: BoundKind): string {
+  const shape = shapeOf(bound as Key);
+  const open = bound.findIndex((part) => part === Number.POSITIVE_INFINITY || part === Number.NEGATIVE_INFINITY);
+  if (open >= 0) return shape.slice(0, bound[open - 1] === false ? open - 1 : open);
+  return kind === "cursor" ? shape : shape.slice(0, -1);
+}
+
+/** The value of that type which has the same text. */
+function converted(part: KeyPart, type: string): KeyPart | undefined {
+  const text = String(part);
+  if (type === "s") return text;
+  if (type === "b") return /^-?\d+$/.test(text) ? BigInt(text) : undefined;
+  return type === "n" && text !== "NaN" && String(Number(text)) === text ? Number(text) : undefined;
+}
+
+function firstWith(rows: Rows, parts: readonly KeyPart[], direction: Direction): readonly KeyPart[] | undefined {
+  return rows.scan(direction, parts, true, parts).next().value?.[0] as readonly KeyPart[] | undefined;
+}
+
+/** As a user writes it: the entry of an index is its parts, followed by the row's key. */
+function shapeText(shape: string): string {
+  const names = (types: string): string[] => [...types].flatMap((type) => TYPE_NAMES[type] ?? []);
+  const [parts, arrayKey] = shape.split("K");
+  return `[${[...names(parts!), ...(arrayKey === undefined ? [] : [`[${names(arrayKey).join(", ")}]`])].join(", ")}]`;
+}

@@ -1,0 +1,73 @@
+/**
+ * `pageOf`, with which a query serves a paged store.
+ * @module
+ */
+import { MachineError } from "../../protocol/errors.ts";
+import { DEFAULT_PAGE_SIZE, INVALID_PAGE, MAX_PAGE_SIZE, type Page, type PageRequest } from "../../protocol/page.ts";
+import { ON_ENTRY } from "./table.ts";
+
+/** A page with a fixed end is split above twice its size. The rest is headroom, so that it stays whole meanwhile. */
+const SPLIT_FACTOR = 2;
+const CUT_FACTOR = 3;
+
+/** A deploy can reverse a list, whose old positions would then give pages that overlap. */
+type Cursor = readonly [position: unknown, isReversed: boolean];
+
+/**
+ * Gives one page of a list, which a client reads with `pagedStore`. `page` is that field of the query's input, and its
+ * schema accepts anything. `scan` passes `range` as the options of `by`, `prefix` or `between`, and may `map` and
+ * `filter` the entries.
+ *
+ * A caller without a store passes `page: { size }`, and then `{ size, after }` with the `next` of each result. That
+ * cursor shows the last entry's key and indexed values.
+ *
+ * @example
+ * ```ts
+ * issues: query(v.object({ team: v.string(), page: v.any() }), ({ issues }, { team, page }) =>
+ *   pageOf(page, (range) => issues.by(byTeam, [team], { ...range, reverse: true }).map(([id, issue]) => ({ id, ...issue }))),
+ * ),
+ * ```
+ *
+ * @throws {MachineError} `InvalidPage` if `page` is no such request, or the list's order has changed since its cursor
+ */
+export function pageOf<Item>(
+  page: unknown,
+  scan: (range: { readonly after?: never; readonly through?: never }) => Iterable<Item>,
+): Page<Item> {
+  const { size = DEFAULT_PAGE_SIZE, after, through }: PageRequest = Object(page);
+  if (Object(page) !== page || !Number.isInteger(size) || size < 0 || size > MAX_PAGE_SIZE)
+    throw new MachineError(INVALID_PAGE, `page must be an object, with a size of at most ${MAX_PAGE_SIZE}`);
+  const items: Item[] = [];
+  if (size === 0) return { items };
+  const cursors = [after, through].filter((cursor) => cursor !== undefined);
+  if (!cursors.every(Array.isArray)) throw foreignCursor();
+  let reached: Cursor | undefined;
+  let next: Cursor | undefined;
+  let hasBegun = false;
+  const onEntry = (position: unknown, isReversed: boolean): void => {
+    if (cursors.some((cursor) => cursor[1] !== isReversed)) throw foreignCursor();
+    hasBegun = true;
+    reached = [position, isReversed];
+  };
+  const [from, to] = [after, through].map((cursor) => (cursor as Cursor | undefined)?.[0]);
+  try {
+    for (const item of scan({ after: from, through: to, [ON_ENTRY]: onEntry } as object)) {
+      if (reached === undefined)
+        throw new TypeError("pageOf needs a scan that gets its range as options, changed only by map and filter");
+      if (through === undefined && items.length === size) return { items, next };
+      if (items.length === CUT_FACTOR * size) return { items, next, isCut: true };
+      if (items.push(item) === size) next = reached;
+      reached = undefined;
+    }
+  } catch (error) {
+    if (hasBegun || cursors.length === 0 || !(error instanceof TypeError)) throw error;
+    // The table has refused a cursor, unless the scan also fails without one.
+    pageOf({ size: 1 }, scan);
+    throw foreignCursor();
+  }
+  return items.length > SPLIT_FACTOR * size ? { items, next } : { items };
+}
+
+function foreignCursor(): MachineError {
+  return new MachineError(INVALID_PAGE, "the cursor is not from this list in its present order");
+}

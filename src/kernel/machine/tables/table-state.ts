@@ -1,0 +1,265 @@
+/**
+ * A state that has tables among its fields (docs/internals/disk-format.md#tables). Each handler gets its own object,
+ * with the tables and a copy of the other fields. What it does to that object counts only if it is committed.
+ * @module
+ */
+import { Writer } from "../../protocol/codec/bytes.ts";
+import { decodeStored, encodeStored, type Keeping } from "../../protocol/codec/stored.ts";
+import { writeValue } from "../../protocol/codec/values.ts";
+import { crc32 } from "../../util/crc32.ts";
+import { mixed } from "../../util/digests.ts";
+import type { Gauge } from "../definitions/definition.ts";
+import type { HandlerRules } from "../handlers/rules.ts";
+import { type BuiltIndex, IndexBuild } from "../indexes/build.ts";
+import {
+  checkReadable,
+  type Index,
+  type IndexDefinition,
+  type IndexFunction,
+  isReadable,
+} from "../indexes/table-index.ts";
+import type { Key, Rows } from "./rows.ts";
+import { indexesOf, rowsOf, Table } from "./table.ts";
+
+/**
+ * Every step copies the fields. The limit decides whether a command succeeds, so a change needs a new feature level.
+ */
+export const MAX_FIELD_BYTES: number = 16 * 1024;
+
+/** The first value of a snapshot. */
+const TABLES_FORMAT = "tables 1";
+/** The same, but its rows and fields may have the marks of feature level 7. */
+const MARKED_TABLES_FORMAT = "tables 2";
+/** The same, but their arrays may have the holes of feature level 8. */
+const HOLEY_TABLES_FORMAT = "tables 3";
+
+export function isTablesFormat(value: unknown): boolean {
+  return value === TABLES_FORMAT || value === MARKED_TABLES_FORMAT || value === HOLEY_TABLES_FORMAT;
+}
+
+/** Replicas compare digests of the slices, so this is part of the format. */
+const SLICE_BYTES = 16 * 1024;
+
+type Fields = Record<string, unknown>;
+
+/** `indexes` of a definition. */
+export type DeclaredIndexes = Readonly<Record<string, Readonly<Record<string, IndexFunction>> | undefined>>;
+
+/** An index that was built earlier, if there is one, for the table of that name. */
+export type IndexSource = (table: string, index: IndexDefinition) => BuiltIndex | undefined;
+
+/** What follows if a build meets a row for which the function fails. */
+export type OnFailure = "throws" | "unreadable";
+
+/** The rows of a table, or the hidden table that holds one of its indexes. */
+export interface StoredTable {
+  /** The table's field. */
+  readonly name: string;
+  readonly index?: string;
+  readonly rows: Rows;
+}
+
+export interface TableField {
+  readonly name: string;
+  readonly table: Table<Key, unknown>;
+  readonly rows: Rows;
+}
+
+/** The fields that hold a table. Runs no getter, because a state without tables may have any. */
+export function tableNames(state: object): readonly string[] {
+  if (Symbol.iterator in state) return [];
+  return Object.keys(state).filter((name) => rowsOf(Object.getOwnPropertyDescriptor(state, name)?.value) !== undefined);
+}
+
+export function hasTables(state: object): boolean {
+  return tableNames(state).length > 0;
+}
+
+/** In the order of their names, which that of the declaration must not affect. */
+export function indexesIn(declared: DeclaredIndexes, table: string): IndexDefinition[] {
+  const functions = (Object.hasOwn(declared, table) && declared[table]) || {};
+  return Object.keys(functions)
+    .sort()
+    .map((name) => ({ name, partsOf: functions[name]! }));
+}
+
+export function fullName({ name, index }: Omit<StoredTable, "rows">): string {
+  return index === undefined ? name : `${name}.${index}`;
+}
+
+export class TableState {
+  /** Set while live queries have read sets. It gets each `view`. */
+  onView: ((view: Fields) => void) | undefined;
+  #tables: readonly TableField[] = [];
+  #stored: readonly StoredTable[] = [];
+  /** `undefined` until `index`. A state that a migration only passes through never gets that far. */
+  #declared: DeclaredIndexes | undefined;
+  /** The encoded state with `null` for each table, which keeps the order of the fields. */
+  #fields!: Uint8Array;
+
+  /** @throws like `commit` */
+  constructor(state: object, keeping: Keeping) {
+    const prototype: unknown = Object.getPrototypeOf(state);
+    if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
+      throw new TypeError("a state with tables must be a plain object, not an instance of a class");
+    // With copies, a table that `init` returns every time is not shared between states.
+    this.commit(withCopiedTables(state), keeping);
+  }
+
+  get bytes(): number {
+    return this.#stored.reduce((sum, { rows }) => sum + rows.bytes, this.#fields.length);
+  }
+
+  /** Each commit replaces the array. */
+  get encodedFields(): Uint8Array {
+    return this.#fields;
+  }
+
+  get names(): readonly string[] {
+    return this.#tables.map(({ name }) => name);
+  }
+
+  get tables(): readonly TableField[] {
+    return this.#tables;
+  }
+
+  /** Each table, followed by its indexes. It stays the same array until a table is added, removed or replaced. */
+  get stored(): readonly StoredTable[] {
+    return this.#stored;
+  }
+
+  /** Of the fields and all rows. Below feature level 9, the indexes count too. */
+  digest({ derivesIndexes }: HandlerRules): number {
+    let digest = crc32(this.#fields);
+    for (const { rows } of derivesIndexes ? this.#tables : this.#stored) digest = mixed(digest, rows.digest);
+    return digest;
+  }
+
+  get gauge(): Gauge {
+    return { name: "field_bytes", value: this.#fields.length, limit: MAX_FIELD_BYTES };
+  }
+
+  /** The state for a handler. Its tables are read-only outside a transaction. */
+  view(): Fields {
+    const state = decodeStored(this.#fields) as Fields;
+    for (const { name, table } of this.#tables) state[name] = table;
+    this.onView?.(state);
+    return state;
+  }
+
+  /** A copy that may be changed freely. The time does not depend on the number of rows. */
+  copy(): object {
+    return withCopiedTables(this.view());
+  }
+
+  /**
+   * Completes a new state with its machine's indexes. They are built now, as far as `source` and the tables lack them.
+   * @throws {TypeError} if the function of an index fails
+   */
+  index(declared: DeclaredIndexes, source?: IndexSource, onFailure?: OnFailure): this {
+    const indexes = this.#tables.map((field) => completeIndexes(field, declared, source, onFailure));
+    this.#declared = declared;
+    this.#adopt(this.#tables, indexes);
+    for (const { rows } of this.#stored) rows.commit();
+    return this;
+  }
+
+  /** A table without an item in `indexes` keeps those that it has. */
+  #adopt(tables: readonly TableField[], indexes: readonly (readonly Index[] | undefined)[]): void {
+    for (const [at, own] of indexes.entries()) if (own !== undefined) indexesOf(tables[at]!.table)?.declare(own);
+    this.#tables = tables;
+    this.#stored = tables.flatMap(({ name, table, rows }) => [
+      { name, rows },
+      ...(indexesOf(table)?.declared ?? []).map(({ name: index, entries }) => ({ name, index, rows: entries })),
+    ]);
+  }
+
+  begin(): void {
+    for (const { rows } of this.#stored) rows.begin();
+  }
+
+  /** Makes a view the state. @throws if no snapshot could restore it, and then commits nothing */
+  commit(view: object, keeping: Keeping): void {
+    const fields: Fields = withPrototypeOf(view, { ...view });
+    const tables: TableField[] = [];
+    for (const name of Object.keys(fields)) {
+      const rows = rowsOf(fields[name]);
+      if (rows === undefined) continue;
+      if (tables.some((other) => other.rows === rows))
+        throw new TypeError(`the table in "${name}" is also in another field; copy it with new Table(table)`);
+      tables.push({ name, table: fields[name] as TableField["table"], rows });
+      fields[name] = null;
+    }
+    const encoded = encodeStored(fields, keeping);
+    if (encoded.length > MAX_FIELD_BYTES)
+      throw new RangeError(
+        `the state's fields besides its tables take ${encoded.length} bytes, but at most ${MAX_FIELD_BYTES} are allowed; keep data that grows in a Table`,
+      );
+    const before = this.#tables;
+    if (tables.length !== before.length || tables.some((field, at) => !isSameField(field, before[at]!))) {
+      const declared = this.#declared;
+      const isNew = (field: TableField): boolean => !before.some((old) => isSameField(field, old));
+      const indexes = tables.map((field) => (declared && isNew(field) ? completeIndexes(field, declared) : undefined));
+      this.#adopt(tables, indexes);
+    }
+    for (const { rows } of this.#stored) rows.commit();
+    this.#fields = encoded;
+  }
+
+  rollBack(): void {
+    for (const { rows } of this.#stored) rows.rollBack();
+  }
+
+  /** The format, the fields, and then for each table and index its name and its slices. */
+  *snapshot(keeping: Keeping): Generator<unknown> {
+    const fields = this.#fields;
+    const tables = this.#stored.map(({ name, index, rows }) => ({ name, index, entries: rows.snapshot() }));
+    yield keeping.keepsHoles ? HOLEY_TABLES_FORMAT : keeping.keepsKinds ? MARKED_TABLES_FORMAT : TABLES_FORMAT;
+    yield fields;
+    const slice = new Writer();
+    for (const { name, index, entries } of tables) {
+      yield index === undefined ? name : [name, index];
+      for (const [key, row] of entries) {
+        writeValue(slice, key);
+        slice.varuint(row.length);
+        if (typeof row === "string") slice.latin1(row);
+        else slice.bytes(row);
+        if (slice.length < SLICE_BYTES) continue;
+        yield slice.finish();
+        slice.reset();
+      }
+      yield slice.finish();
+      slice.reset();
+    }
+  }
+}
+
+function isSameField(a: TableField, b: TableField): boolean {
+  return a.rows === b.rows && a.name === b.name;
+}
+
+/** Changes nothing. */
+function completeIndexes(
+  { name, table, rows }: TableField,
+  declared: DeclaredIndexes,
+  source?: IndexSource,
+  onFailure: OnFailure = "throws",
+): Index[] {
+  return indexesIn(declared, name).map((index) => {
+    const kept = indexesOf(table)?.built().get(index.partsOf);
+    const build = new IndexBuild(index, rows, source?.(name, index) ?? kept).complete();
+    // Not `build.check`, because replicas differ in what `source` has.
+    if (onFailure === "throws" && (kept === undefined || isReadable(kept.entries))) checkReadable(build, rows);
+    // The build's basis is left behind, or it would keep every row that is replaced later.
+    return { ...index, entries: build.entries };
+  });
+}
+
+function withCopiedTables(state: object): object {
+  const copied = Object.entries(state).map(([name, value]) => [name, rowsOf(value) ? new Table(value) : value]);
+  return withPrototypeOf(state, Object.fromEntries(copied));
+}
+
+function withPrototypeOf(original: object, copy: Fields): Fields {
+  return Object.getPrototypeOf(original) === null ? Object.setPrototypeOf(copy, null) : copy;
+}
