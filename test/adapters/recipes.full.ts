@@ -1,4 +1,4 @@
-// The recipes of examples/libraries.md, as printed, on the tarball and with the real libraries. Each of
+// The recipes of docs/recipes/libraries.md, as printed, on the tarball and with the real libraries. Each of
 // the programs in recipes/ uses them in a user's project.
 import { cpSync } from "node:fs";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ project.installPackage(...libraries, "socket.io@4.8", "socket.io-client@4.8");
 project.run("npm", ["pkg", "set", "type=module"]);
 cpSync(join(root, "test/adapters/recipes"), project.folder, { recursive: true });
 
-const page = readFile("examples/libraries.md");
+const page = readFile("docs/recipes/libraries.md");
 const blocks = [...page.matchAll(/^```[jt]s\n(.*?)^```$/gms)].map(([, code]) => code);
 const printed = (text) => blocks.find((code) => code.includes(text));
 project.write({

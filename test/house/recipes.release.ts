@@ -37,7 +37,7 @@ const AFTER_OUTAGE = {
 
 const folder = mkdtempSync(join(tmpdir(), "viewstamp-recipes-"));
 const entries = JSON.parse(readFile("deno.json")).exports;
-const recipes = [...PAGES.map((page) => `docs/guides/${page}.md`), "examples/libraries.md"]
+const recipes = [...PAGES.map((page) => `docs/guides/${page}.md`), "docs/recipes/libraries.md"]
   .flatMap((page) => samplesIn(page, readFile(page)))
   // The other programs with an output count on having the cluster to themselves, and programs.test.ts runs them.
   .filter(

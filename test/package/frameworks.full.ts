@@ -1,4 +1,4 @@
-// The recipes of examples/frameworks.md on the tarball: their files and their commands, as printed.
+// The recipes of docs/recipes/frameworks.md on the tarball: their files and their commands, as printed.
 // VIEWSTAMP_RECIPE selects tests by a pattern.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -51,7 +51,7 @@ Object.assign(project.env, {
 });
 
 const sections = new Map(
-  readFileSync(join(root, "examples/frameworks.md"), "utf8")
+  readFileSync(join(root, "docs/recipes/frameworks.md"), "utf8")
     .split(/^## /m)
     .slice(1)
     .map((section) => {

@@ -25,7 +25,7 @@ const ROWS = {
   },
 };
 
-const manual = readFile("examples/installing.md").split("\n");
+const manual = readFile("docs/installing.md").split("\n");
 const [deno] = getRuntime("deno").command;
 const project = new Project();
 let app: Awaited<ReturnType<typeof open>>;

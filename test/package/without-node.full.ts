@@ -13,7 +13,7 @@ const COMMANDS = {
   bun: { start: "bun install && bun start", tests: "bun run test" },
 };
 
-const page = readFileSync(join(root, "examples/installing.md"), "utf8");
+const page = readFileSync(join(root, "docs/installing.md"), "utf8");
 const files = execFileSync("git", ["ls-files", "-z", "--cached", "--others", "--exclude-standard"], {
   cwd: root,
   encoding: "utf8",

@@ -24,7 +24,7 @@ const OUTAGE_MS = 30_000;
 const CALL_MS = 150_000;
 
 const deploying = readFileSync(join(root, "docs/operations/deploying.md"), "utf8");
-const recipes = readFileSync(join(root, "examples/proxies.md"), "utf8");
+const recipes = readFileSync(join(root, "docs/recipes/proxies.md"), "utf8");
 const block = (language: string) => new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\`$`, "ms").exec(recipes)![1]!;
 const ca = authority();
 const secret = generateSecret();
@@ -46,7 +46,7 @@ const allReady = () =>
     return (await Promise.all(answers)).every(({ ready }) => ready);
   });
 
-/** The configuration of "Deploying", changed as examples/proxies.md says for nodes without TLS and for its page. */
+/** The configuration of "Deploying", changed as docs/recipes/proxies.md says for nodes without TLS and for its page. */
 function nginxConfig(port: number, pem: string): string {
   const [, printed] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(deploying)!;
   const [, cookieHeader] = /`(proxy_set_header Authorization .*?)`/.exec(recipes)!;

@@ -17,7 +17,7 @@ import { readFile } from "../../house/source.ts";
 import { POSTGRES, startPostgres } from "../locks/recipes/postgres.ts";
 import { gate } from "./support.ts";
 
-const page = readFile("examples/libraries.md");
+const page = readFile("docs/recipes/libraries.md");
 const withPostgres = needing(test, POSTGRES);
 
 withPostgres("each committed row gives one job, through a lost forwarder, a failover and a refused row", async () => {

@@ -1,4 +1,4 @@
-// Real nginx on a loopback port, configured as "Under a path" in examples/proxies.md says.
+// Real nginx on a loopback port, configured as "Under a path" in docs/recipes/proxies.md says.
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -19,7 +19,7 @@ export const NGINX = equipment("nginx", spawnSync("nginx", ["-v"], { env }).stat
 function recipe(): string {
   const manual = readFileSync(join(root, "docs/operations/deploying.md"), "utf8");
   const [, config] = /^cat > nginx\.conf <<'EOF'\n(.*?)^EOF$/ms.exec(manual)!;
-  const recipes = readFileSync(join(root, "examples/proxies.md"), "utf8");
+  const recipes = readFileSync(join(root, "docs/recipes/proxies.md"), "utf8");
   const [map, location] = recipes.split("## Under a path")[1].match(/(?<=^```nginx\n).*?(?=^```$)/gms);
   return config
     .replace("http {", () => `http { ${map}`)
