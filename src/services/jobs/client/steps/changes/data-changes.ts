@@ -1,5 +1,10 @@
 /**
- * Tells the parts that deal with changes to a handler's data what its calls do.
+ * Detects a step that modifies `job.data` or an earlier step's result. A replay skips finished steps, so it would
+ * silently lose such a change.
+ *
+ * The code that executes a job's handler reports each call and each result to this class, which coordinates three
+ * parts: `WatchedData` finds the changes, `ChangeNotes` records them in the job's journal, and `ChangeCheck` verifies
+ * that a replay repeats them.
  * @module
  */
 import { isChangeNote } from "../../../machine/journal/notes.ts";
@@ -12,11 +17,11 @@ import { WatchedData } from "./watched-data.ts";
 
 export class DataChanges {
   readonly notes: ChangeNotes;
-  /** Only a run whose journal has notes has one. */
+  /** Exists only if the journal has notes of changes from an earlier execution of the handler. */
   check: ChangeCheck | undefined;
   readonly #data: WatchedData = new WatchedData();
   readonly #replay: Replay;
-  /** Until the handler's first call. */
+  /** The job, until the handler's first call begins the watch of its data. */
   #job: AttemptControl["job"] | undefined;
 
   constructor(attempt: AttemptControl, replay: Replay) {
@@ -25,7 +30,7 @@ export class DataChanges {
     this.#job = attempt.job;
   }
 
-  /** Call for each record of the earlier runs, once the replay has it. */
+  /** Call for each journal record from earlier executions of the handler, after it was added to the replay. */
   inherit(record: JournalRecord): void {
     if (isChangeNote(record)) {
       this.check ??= new ChangeCheck(this.#data, this.#replay);
