@@ -1,5 +1,6 @@
 /**
- * The nodes that belong to the cluster or may join it, and their addresses.
+ * Tracks which nodes belong to the cluster or may join it, and their addresses. The node uses this to decide which
+ * peers to dial, and which requests to join it accepts.
  * @module
  */
 import {

@@ -1,5 +1,6 @@
 /**
- * One attempt of this node to get the next view decided under one ballot.
+ * A *campaign* is one attempt of this node to have Paxos choose the next view, under one ballot. This file defines its
+ * state, and `campaigns.ts` drives it.
  * @module
  */
 import type { Proposer } from "../paxos/proposer.ts";

@@ -1,8 +1,9 @@
 /**
- * This node as a Paxos proposer. It decides whether a new view is needed, and runs one campaign at a time to get that
- * view decided.
+ * Acts as this node's Paxos proposer. It decides whether the cluster needs a new view, and then tries to have one
+ * chosen. Each attempt, under one ballot, is a *campaign*, and a node has at most one at a time.
  *
- * An unanswered ballot is repeated, and no new one is started on a timer. That needs fewer writes, and is as safe.
+ * If a ballot gets no answer, the node resends it instead of starting a higher one. That is as safe, and needs fewer
+ * disk writes.
  * @module
  */
 
@@ -60,7 +61,7 @@ export class Campaigns {
    * An `accept` that adds a member has been sent. That view may be chosen at any time, so the primary must not append.
    */
   #isAdmissionSent = false;
-  /** Some acceptor may hold an accepted value, so the primary must run the instance until a view is decided. */
+  /** Some acceptor may have accepted a value, so the primary must run the instance until a view is decided. */
   #mustFinish = false;
   #learner: Member | undefined;
   #change: OperatorChange | undefined;

@@ -1,6 +1,7 @@
 /**
- * The sequence of views. This layer tracks the newest view and decides when to propose the next one, which Paxos then
- * chooses. A method that learns a newer view returns it to the caller.
+ * Manages the cluster's sequence of views, each of which names a primary and its backups. `Config` tracks the newest
+ * view, detects failures, and proposes the next view to Paxos when one is needed. The replication core (`rsm/core.ts`)
+ * passes messages and ticks to it, and a method that learns of a newer view returns that view.
  * @module
  */
 import type { Acceptor } from "../paxos/acceptor.ts";

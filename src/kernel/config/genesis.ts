@@ -1,7 +1,7 @@
 /**
- * How a cluster gets its first view (docs/internals/view-change.md#bootstrap). Each fresh node reports to
- * the node with the smallest id, the bootstrapper. When all have reported, the bootstrapper creates view 1 and the
- * cluster id.
+ * Creates the first view of a new cluster (docs/internals/view-change.md#bootstrap). Each node without data sends
+ * `fresh` to the node with the smallest id, the *bootstrapper*. When all have done so, the bootstrapper creates view 1
+ * and the cluster id.
  *
  * The list of nodes is fixed, and not discovered by DNS. Empty nodes cannot tell a first start from a partition, so two
  * groups could otherwise each create a cluster.

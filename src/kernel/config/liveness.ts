@@ -1,5 +1,7 @@
 /**
- * When each peer last sent a message, and the state of its connections. Everything is tracked per incarnation.
+ * Records when each peer last sent a message, and whether its connections are up. The failure detector
+ * (`suspicions.ts`) works from these facts. They are recorded per *incarnation*, the random id of a node's data, so a
+ * peer that has lost its disk counts as a new peer.
  * @module
  */
 import { findById, type Identity, type Incarnation, type NodeId, sameIdentity } from "../protocol/view.ts";

@@ -1,6 +1,6 @@
 /**
- * The newest decided view that this node knows, and its Paxos acceptor for the next instance. The two always change
- * together.
+ * Stores the newest decided view that this node knows, together with the node's Paxos acceptor for the view after it.
+ * They share a class because adopting a newer view must also reset the acceptor.
  * @module
  */
 import { Acceptor } from "../paxos/acceptor.ts";
@@ -36,8 +36,8 @@ export class NewestView {
   }
 
   /**
-   * Whether the view was read from disk at start. A node never leads such a view, because an earlier run may have
-   * appended in it.
+   * Whether the view was read from disk at start. A node never leads such a view, because it may have appended entries
+   * in that view before the restart.
    */
   get isFromDisk(): boolean {
     return this.#isFromDisk;

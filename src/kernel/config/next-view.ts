@@ -1,6 +1,7 @@
 /**
- * Builds the view that a proposer puts forward after phase 1 (docs/internals/view-change.md). Every view after the
- * first is built here, as a shrink, a takeover or an admission. Each of these keeps the in-sync invariant.
+ * Builds the view that a proposer puts forward after phase 1 of Paxos (docs/internals/view-change.md). The new view
+ * drops members, changes the primary, or admits a *learner*, which is a node that has been catching up. In every case,
+ * each of its members must have all committed entries.
  * @module
  */
 import { assert } from "../protocol/errors.ts";
@@ -28,7 +29,7 @@ export type OperatorChange = MembershipChange | { readonly action: "primary"; re
 export type Intent =
   /** Keep the members that answer phase 1, which may be all of them. */
   | { readonly kind: "shrink"; readonly change?: MembershipChange }
-  /** Get any view decided, because some acceptor holds an accepted value. */
+  /** Get any view decided, because some acceptor has accepted a value. */
   | { readonly kind: "finish" }
   /** Primary only: keep the members, and record the new incarnations of acceptors that have lost their data. */
   | { readonly kind: "renew" }

@@ -1,5 +1,6 @@
 /**
- * Where the config layer puts its effects.
+ * The code that decides views does no I/O. It asks for disk writes and messages through this interface, which
+ * `rsm/output.ts` implements.
  * @module
  */
 import type { PeerMessage } from "../protocol/messages.ts";

@@ -1,6 +1,8 @@
 /**
- * How long each node takes to make a write durable, as the primary sees it (docs/internals/view-change.md). The slowest
- * recent sample sets the limit for a paused backup, and the mean shows which nodes are slow. Paces outlive views.
+ * Measures on the primary how long each node takes to make a write durable, which is the node's *pace*
+ * (docs/internals/view-change.md). Every commit waits for every member, so the primary removes members that lag. The
+ * mean shows which nodes are slow, and the slowest recent sample sets how long a backup may be silent. The measurements
+ * survive view changes.
  * @module
  */
 import type { SlowNode } from "../protocol/client-messages.ts";
@@ -21,7 +23,7 @@ const MIN_WRITES = 4;
 /** A node lags in an interval if its mean is this many times the majority's, and longer by `slowNodeMs`. */
 const SLOW_FACTOR = 4;
 
-/** A member counts as slow once the intervals in which it lagged outnumber those in which it kept pace by this many. */
+/** A member counts as slow once the intervals in which it lagged outnumber those in which it did not by this many. */
 const MIN_STRIKES = 4;
 
 export class Pace {

@@ -1,7 +1,7 @@
 /**
- * The history of each node's removals and returns, which decides when it may be admitted again
- * (docs/internals/view-change.md). Requests pause when a node is admitted and again when it fails, so its wait doubles
- * with each return. The history outlives views.
+ * Remembers how often each node was removed from the view, and decides when the primary may admit it again
+ * (docs/internals/view-change.md). Requests pause when a node is admitted and again when it fails, so a node's wait
+ * doubles with each return. The history survives view changes.
  * @module
  */
 import type { Identity, Incarnation } from "../protocol/view.ts";
@@ -21,7 +21,7 @@ interface History {
   /** Whether writes have waited for it, as a member, until it was suspected. */
   hasBlockedWrites: boolean;
   faultAt: Record<Fault, number>;
-  /** Since its last fault. */
+  /** How many prompt acknowledgements the node has sent since its last fault. */
   promptAcks: number;
   /** When its last admission began or failed. */
   admissionAt: number;
@@ -30,7 +30,7 @@ interface History {
 }
 
 const NEVER = Number.NEGATIVE_INFINITY;
-/** This many end a stall. A few prove nothing, because a stalling disk has quick moments. */
+/** This many prompt acknowledgements end a stall. A few prove nothing, because a stalling disk has quick moments. */
 const PROMPT_ACKS = 16;
 
 export class Removals {
@@ -116,7 +116,7 @@ export class Removals {
     return history !== undefined && now <= history.expiresAt ? history : undefined;
   }
 
-  /** The node's history, which is then kept for at least `keptFor`. Drops the histories that have expired. */
+  /** The node's history, which is then retained for at least `keptFor`. Drops the histories that have expired. */
   #update(
     { incarnation }: Node,
     now: number,

@@ -1,6 +1,6 @@
 /**
- * The failure detector (docs/internals/view-change.md): which members are suspected, why, and whether a view could do
- * without them.
+ * Detects failures (docs/internals/view-change.md). It decides which members of the view this node suspects, and why,
+ * and whether a new view could do without them. A suspicion is what starts most view changes.
  * @module
  */
 import type { CoreOptions } from "../protocol/options.ts";

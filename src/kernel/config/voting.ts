@@ -1,5 +1,6 @@
 /**
- * This node as a Paxos acceptor. A promise or an acceptance is durable before its answer is sent.
+ * Acts as this node's Paxos acceptor: it answers the `prepare` and `accept` messages for the next view. A promise or an
+ * acceptance is durable before its answer is sent.
  * @module
  */
 import type { Ballot } from "../protocol/ballot.ts";

@@ -1,6 +1,6 @@
 /**
- * One acceptor of single-decree Paxos (Lamport, "Paxos Made Simple", 2001), for one instance at a time. The caller
- * makes each change durable before the answer leaves.
+ * Implements the acceptor of single-decree Paxos (Lamport, "Paxos Made Simple", 2001). Each instance of Paxos chooses
+ * one view of the cluster. The caller makes each change durable before it sends the answer.
  *
  * Invariant: it accepts nothing under a ballot below its promise.
  * @module
@@ -9,7 +9,7 @@ import { type AcceptedValue, type Ballot, compareBallots } from "../protocol/bal
 import type { View } from "../protocol/view.ts";
 
 export class Acceptor {
-  /** An acceptor holds the state of this instance only. */
+  /** An acceptor has the state of this instance only. */
   readonly instance: number;
   #promised: Ballot | undefined;
   #accepted: AcceptedValue | undefined;

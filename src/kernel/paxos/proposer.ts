@@ -1,5 +1,6 @@
 /**
- * One attempt to have a value chosen for one instance: a single ballot, from prepare to decision or abandonment.
+ * Implements the proposer of single-decree Paxos for one ballot: it counts promises and acceptances, and picks the
+ * value to propose. The value is the view that follows `base`. The caller, `config/campaigns.ts`, sends the messages.
  *
  * Invariant: one ballot has one value, and an adopted value is proposed unchanged.
  * @module

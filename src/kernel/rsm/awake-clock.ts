@@ -1,6 +1,7 @@
 /**
- * Monotonic time without this process's own pauses. An event that comes long after the node should have woken means
- * that this process was paused, and the pause must not count as silence of its peers.
+ * Provides *awake time*: monotonic time minus the pauses of this process. Timeouts use it, so that a node that was
+ * frozen does not blame its peers for the silence. A pause is detected when an event arrives long after the node's next
+ * tick was due.
  * @module
  */
 

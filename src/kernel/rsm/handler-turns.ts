@@ -1,6 +1,7 @@
 /**
- * Shares the time for handlers between the kinds of work (docs/internals/resources.md#slow-handlers). Once it runs
- * short, they take turns. In a fixed order, the first kind could use up every event-loop iteration.
+ * Shares a node's time fairly between commands, reads and subscriptions, all of which run the machines' handlers
+ * (docs/internals/resources.md#slow-handlers). Handlers have a time budget in each event-loop iteration. Once they
+ * exceed it, the kinds of work take turns, because in a fixed order the first kind could starve the others.
  * @module
  */
 

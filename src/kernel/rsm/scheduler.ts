@@ -1,6 +1,7 @@
 /**
- * Long work runs in slices, so that it never blocks the event loop for long. A component does one slice and requests a
- * `continue` event. The I/O driver has the clock, so it decides how many slices fit in one event-loop iteration.
+ * Splits long work, such as executing many entries, into *slices*, so that it never blocks the event loop for long. A
+ * component does one slice, and requests a `continue` event for the next. The I/O driver has the clock, so it decides
+ * how many slices fit into one event-loop iteration.
  * @module
  */
 import { type HandlerTime, HandlerTurns, type WorkKind } from "./handler-turns.ts";

@@ -1,5 +1,7 @@
 /**
- * Decides from the nodes' wall clocks whether the calendar is wrong (docs/internals/replication.md#calendar-time).
+ * Decides whether the cluster's date needs a correction, given readings of the nodes' wall clocks. The replicated state
+ * has the date, or *calendar*, as an offset from its own clock. It moves only if a majority of the clocks agree that it
+ * is wrong, so one bad clock cannot move it (docs/internals/replication.md#calendar-time).
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * The primary polls the wall clocks of its view's acceptors, and derives corrections of the calendar from them
- * (docs/internals/replication.md#calendar-time). It does nothing unless this build has a machine with `calendar: true`
- * or one whose handlers may call `Date.now()`, or keys count outages by the date.
+ * The primary regularly asks the other nodes for their wall clocks, to check the *calendar*: the date that replicated
+ * machines see (docs/internals/replication.md#calendar-time). This file collects the readings, and derives corrections
+ * from them. It polls only if some machine needs the date, for example because it has `calendar: true`.
  * @module
  */
 import { hasFeature, versionOf } from "../../protocol/machine-versions.ts";

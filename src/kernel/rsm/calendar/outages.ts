@@ -1,13 +1,12 @@
 /**
- * Tells an outage from a step of the date (docs/internals/replication.md#downtime). Both move the calendar's offset;
- * the move is called its rise. While the dates of the nodes are right, no key ends early.
+ * Estimates from the date how long the whole cluster was down, so that the TTLs of keys count that time
+ * (docs/internals/replication.md#downtime). The cluster's own clock stops in an outage while the date goes on, so the
+ * offset between them grows. That growth is the *rise*. It counts only at the start of a view, because a later one
+ * would also shorten the TTLs of keys that were written after the outage.
  *
- * A rise counts as an outage only at the start of a view. Counting a later one would also shorten the TTLs of keys that
- * were written after the outage.
- *
- * From feature level 7, two rules guard against a wrong date. If both readings of the uptime are of one boot, the
- * uptime caps the outage. Without that cap, a rise that makes up for an earlier setback is reduced by it. So a setback
- * hides at most twice its size, once.
+ * Setting the date causes a rise too. So the caller caps the outage by the host's uptime, where it can. Otherwise, a
+ * rise that only undoes an earlier step back (a *setback*) does not count. A setback thus hides at most twice its size
+ * of downtime, once.
  * @module
  */
 import { AGREEMENT_MS, TOLERANCE_MS } from "./agreement.ts";

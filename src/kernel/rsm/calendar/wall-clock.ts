@@ -1,6 +1,6 @@
 /**
- * This node's wall clock. The core reads no clock, so the driver passes the wall time with each tick, and the monotonic
- * clock fills the gaps.
+ * Gives the replication logic this node's wall time, although that logic may not read a clock. Each tick event brings
+ * the wall time, and between ticks it is extrapolated from the monotonic time.
  * @module
  */
 import type { AwakeClock } from "../awake-clock.ts";

@@ -1,6 +1,7 @@
 /**
- * The log in memory: the entries after `base`. A run is the consecutive entries of one view, and the runs describe the
- * log's shape.
+ * Stores the log in memory: the entries after `base`, up to which a snapshot has replaced them. It also tracks the
+ * *spans* of consecutive entries that one view appended. Two nodes exchange their spans to find where their logs
+ * diverge.
  *
  * Invariant: indexes are consecutive and views never decrease, so two logs that share a viewstamp are equal up to it.
  * @module
@@ -55,7 +56,7 @@ export class Log {
     return this.#runs.map(({ vid, lastSeqno }) => ({ vid, lastSeqno }));
   }
 
-  /** The view that created the entry at `seqno`, or `undefined` if the log does not hold it. */
+  /** The view that created the entry at `seqno`, or `undefined` if the log does not contain it. */
   vidAt(seqno: number): number | undefined {
     if (seqno === this.#base.seqno) return this.#base.vid;
     return this.#find(seqno)?.vid;
@@ -170,7 +171,7 @@ export class Log {
   }
 }
 
-/** Views never decrease along a log, so a binary search finds the end of each run. */
+/** Views never decrease along a log, so a binary search finds the end of each span. */
 function runsOf(base: Viewstamp, entries: readonly Entry[]): OpenRun[] {
   const runs: OpenRun[] = [];
   for (let from = 0; from < entries.length;) {

@@ -1,7 +1,7 @@
 /**
- * Consecutive log entries as one byte array. An entry that has been executed is needed again only if another node has
- * to catch up. As objects it would take about 350 bytes beyond its encoding, and the garbage collector would move it
- * twice.
+ * Packs consecutive log entries into one byte array, to save memory. An executed entry is needed again only if another
+ * node has to catch up. As objects it would take about 350 bytes beyond its encoding, and the garbage collector would
+ * move it twice.
  * @module
  */
 import { readEntry } from "../../protocol/codec/entry-codec.ts";

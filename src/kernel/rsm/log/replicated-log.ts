@@ -1,5 +1,7 @@
 /**
- * The log with its commit index. Every change to the entries in memory also becomes a record for the storage.
+ * Adds the commit index and persistence to the in-memory log: every change to the entries also becomes a record for the
+ * storage.
+ *
  * Invariant: `base.seqno <= commit <= end`, and `commit` never decreases.
  * @module
  */

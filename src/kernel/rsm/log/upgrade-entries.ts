@@ -1,5 +1,6 @@
 /**
- * An index of the log's `upgrade` entries, which are the only places where machine versions change.
+ * Indexes the log's `upgrade` entries, which switch the cluster to new versions of its state machines. With it, a node
+ * can tell which versions apply at any log index without scanning the log.
  * @module
  */
 

@@ -1,11 +1,12 @@
 /**
- * How the primary makes a learner a member (docs/internals/view-change.md#admission). Every member must
- * hold every committed entry, so the order of the steps matters:
+ * Lets the primary make a *learner*, a node that has been catching up, a member of the view
+ * (docs/internals/view-change.md#admission). Every member must have every committed entry, so the order of the steps
+ * matters:
  *
  * 1. The primary stops appending.
- * 2. It sends `level` with its last viewstamp. The learner answers `leveled`, a durable promise to hold the log through
- *    there.
- * 3. It proposes the view that includes the learner.
+ * 2. It sends `level` with the position of its last entry. The learner answers `leveled`, a durable promise to store
+ *    the log up to there.
+ * 3. The primary proposes the view that includes the learner.
  * @module
  */
 

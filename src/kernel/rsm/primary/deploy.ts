@@ -1,9 +1,10 @@
 /**
- * What the primary does while it or a member stands in, that is, runs a version with the definition of a later one
- * (docs/internals/machines.md#editing-in-place). Such a node may compute other results than the old code.
+ * Protects clients during a rolling deploy in which a machine's handlers were edited
+ * (docs/internals/machines.md#editing-in-place). Until the cluster switches to the new version, an updated node *stands
+ * in*: it runs the old version with the new code, and so may compute other results than the old nodes.
  *
- * Invariant: every member with other code has heard the primary's result before a client sees it. So a successor that
- * computes another result knows that it has diverged.
+ * The primary therefore delays each answer until every member with other code has the hash of the primary's results. If
+ * such a member takes over, it can tell whether its state matches what clients were told.
  * @module
  */
 import { standingIn } from "../../protocol/machine-versions.ts";

@@ -1,6 +1,6 @@
 /**
- * The primary's heartbeats. They tell followers and idle acceptors that the primary is alive, and carry its commit
- * index, its time and its results.
+ * Sends the primary's heartbeats. They tell the other nodes that the primary is alive, and carry its commit index, its
+ * time, and the hash of its results, by which a follower checks that it has not diverged.
  * @module
  */
 import type { Heartbeat } from "../../protocol/messages.ts";

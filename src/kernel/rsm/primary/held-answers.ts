@@ -1,6 +1,7 @@
 /**
- * The answers that wait until the members with other code have heard the primary's result (`deploy.ts`). They keep
- * their order.
+ * Delays the primary's answers to clients while some member runs different code for a machine, as in a rolling deploy.
+ * An answer leaves once those members have the hash of the primary's results, so that a successor can tell whether its
+ * state matches what clients were told. Answers leave in their original order.
  * @module
  */
 import type { ServerMessage } from "../../protocol/client-messages.ts";

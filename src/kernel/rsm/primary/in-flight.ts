@@ -1,5 +1,6 @@
 /**
- * The batches of entries that were sent to one follower and are not yet acknowledged.
+ * Tracks the batches of log entries that the primary has sent to one follower, and that are not yet acknowledged. The
+ * primary uses their size and age for flow control, and to tell how far the follower lags.
  * @module
  */
 

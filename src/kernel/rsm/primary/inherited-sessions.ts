@@ -1,6 +1,7 @@
 /**
- * The sessions that will be open once a new primary has executed the log that its view started with. Only `open` and
- * `end` entries decide that, so their keep-alives need not wait for a long replay (docs/internals/replication.md).
+ * Lets a new primary answer clients' keep-alives before it has executed the log that it inherited, which can take long
+ * (docs/internals/replication.md). Only `open` and `end` entries decide which sessions will be open afterwards, so this
+ * class looks at those alone.
  * @module
  */
 import type { Viewstamp } from "../../protocol/view.ts";

@@ -1,6 +1,7 @@
 /**
- * Decides which nodes are learners: which may join, which builds are too old, when a silent learner is forgotten, and which
- * one is admitted next. `admission.ts` performs the admission.
+ * Manages the primary's *learners*: nodes outside the view that copy the log in order to become members. It decides
+ * which nodes may be learners, when a silent one is forgotten, and which one is admitted next. `admission.ts` performs
+ * the admission.
  * @module
  */
 import { timeout } from "../../config/timeouts.ts";

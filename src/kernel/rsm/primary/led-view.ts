@@ -1,5 +1,6 @@
 /**
- * The view that this node leads: its phase and its followers, which the parts of `Leadership` share.
+ * Stores what the parts of a primary share about the view that it leads: how far the view has got towards accepting
+ * requests, and the progress of each follower.
  * @module
  */
 import type { PeerMessage } from "../../protocol/messages.ts";

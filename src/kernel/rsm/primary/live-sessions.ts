@@ -1,7 +1,7 @@
 /**
- * What the primary knows about sessions beyond the replicated state: their connections, the time of their last message,
- * and their last appended request. It starts empty at each activation, so every session then has a full TTL
- * (docs/internals/replication.md).
+ * Tracks what the primary knows about client sessions beyond the replicated state: their connections, the time of their
+ * last message, and their last appended request. The primary uses it to order requests and to expire silent sessions.
+ * It starts empty in each view, so after a failover every session has its full TTL (docs/internals/replication.md).
  * @module
  */
 import type { Viewstamp } from "../../protocol/view.ts";
@@ -45,7 +45,7 @@ const MIN_SCAN_INTERVAL_MS = 250;
 export class LiveSessions {
   /** The sessions that one call of `nextOverdue` visits. */
   readonly #sliceSessions: number;
-  /** By the seqno of the `open` entry. It holds only the sessions that were used since the activation. */
+  /** By the seqno of the `open` entry. It has only the sessions that were used since the activation. */
   readonly #bySeqno: VersionedMap<number, LiveSession> = new VersionedMap();
   readonly #byClient: Map<number, Set<LiveSession>> = new Map();
   /** Every session of the replicated state. */

@@ -1,6 +1,6 @@
 /**
- * How long the primary postpones its next snapshot for a learner. A new snapshot would restart the learner's transfer,
- * or compact the entries that the learner needs next.
+ * Decides how long the primary postpones its next snapshot for a *learner*, a node that is catching up. A new snapshot
+ * would restart the learner's transfer, or compact the entries that the learner needs next.
  *
  * With these bounds, a learner that receives 1.5 times as fast as the cluster writes is admitted, whatever the size of
  * the state. A slower one keeps restarting its transfer, and `status` says so.

@@ -1,7 +1,7 @@
 /**
- * The primary's checks of a command before it is appended: the quota on state, the bound on retained replies, and a
- * machine's limit per session. Commands that declare `grows: false` pass the first two, so deletes and releases always
- * go on. The machine's `QuotaPolicy` says which threshold of the quota applies to a command.
+ * Lets the primary refuse a command before it is appended, if it would take too much memory. There are three limits:
+ * the quota on the replicated state, the bound on the replies that sessions retain, and a machine's limit per session.
+ * Commands that declare `grows: false` skip the first two, so that deletes and releases work in a full cluster.
  * @module
  */
 

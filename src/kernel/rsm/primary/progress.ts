@@ -1,5 +1,6 @@
 /**
- * The primary's record of one follower, which is a backup or a learner. A follower is in one of three states:
+ * The primary tracks here how far one follower has copied its log. A follower is a backup, or a *learner* that is
+ * catching up to become one. It is in one of three states:
  *
  * - `probing`: the primary does not know where the two logs agree. It sends `locate` and waits for `located`.
  * - `snapshotting`: the entries that a learner needs are compacted, so the primary sends it a snapshot.

@@ -1,6 +1,6 @@
 /**
- * An active primary sends its snapshot to replicas that have diverged. Entries keep flowing to them meanwhile, so each
- * repair has a transfer of its own.
+ * Repairs replicas whose state has diverged from the primary's, by sending them the primary's snapshot. Such a replica
+ * goes on receiving log entries meanwhile, so each repair has a transfer of its own.
  * @module
  */
 import type { SnapshotWant } from "../../protocol/messages.ts";

@@ -1,5 +1,6 @@
 /**
- * When a primary logs the secret seed of the machines' random numbers (docs/internals/machines.md#random-numbers).
+ * Decides when a primary appends a secret seed to the log. Machines derive their random numbers from that seed, so all
+ * replicas compute the same numbers, and no client can predict them (docs/internals/machines.md#random-numbers).
  * @module
  */
 import { encodeSeed } from "../../protocol/codec/seed-body.ts";

@@ -1,5 +1,5 @@
 /**
- * The primary's side of a snapshot transfer, which a learner's `Progress` or a repair holds. Only a few chunks are in
+ * Sends the primary's snapshot to one follower, which is either catching up or has diverged. Only a few chunks are in
  * flight at a time, so that they never delay a heartbeat.
  * @module
  */

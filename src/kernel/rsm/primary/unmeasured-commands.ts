@@ -1,5 +1,7 @@
 /**
- * The commands of one kind that the primary has appended near the quota, and that no measurement covers yet.
+ * Estimates how much memory the most recent commands may have added to the state. The state's size is measured only
+ * from time to time. Near the quota, the primary adds this estimate to the last measurement before it admits another
+ * command.
  * @module
  */
 
@@ -23,7 +25,7 @@ export class UnmeasuredCommands {
     for (const { bytes } of covered) this.#bytes -= bytes;
   }
 
-  /** How much they may have added, if each adds `allowance` beyond its input. */
+  /** How much they may have added, if each adds `budget` beyond its input. */
   growth(budget: number): number {
     return this.#bytes + this.#commands.length * budget;
   }

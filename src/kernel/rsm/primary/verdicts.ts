@@ -1,6 +1,7 @@
 /**
- * The primary's verdict on each follower (docs/internals/view-change.md). Every write waits for every member, so a
- * backup with a verdict leaves the view and a learner with one stays out, if the view can do without them.
+ * Lets the primary judge whether each follower is healthy (docs/internals/view-change.md). A *verdict* is a reason why
+ * it is not, such as `unreachable` or `slow`. Every write waits for every member, so a backup with a verdict is removed
+ * from the view, and a joining node with one is not admitted, provided that enough members remain.
  * @module
  */
 import { timeout } from "../../config/timeouts.ts";

@@ -1,6 +1,7 @@
 /**
- * Sorts subscribers into the groups that share a run (docs/internals/machines.md#live-queries), and caches each group's
- * last result for a moment.
+ * Groups the subscribers of a live query that must get the same result, so that the primary executes the query once for
+ * each group (docs/internals/machines.md#live-queries). It also caches each group's last result for a moment, for
+ * subscribers that arrive just afterwards.
  * @module
  */
 import type { NamePattern } from "../../protocol/access.ts";
@@ -19,7 +20,7 @@ const MAX_RECENT_BYTES = 8 * 1024 * 1024;
 /** An estimate of the memory of a group, apart from its query and result. */
 const GROUP_BYTES = 1024;
 
-/** What two callers must have in common to share a run. `caller` is the rights and the subject. */
+/** What two callers must have in common to share a result. `caller` is the rights and the subject. */
 export type Sharing = "nothing" | "rights" | "caller";
 
 export type Caller = Pick<Asker, "scope" | "subject">;
@@ -39,8 +40,9 @@ interface Family<Member> extends Pick<Tracked, "machine" | "names"> {
 }
 
 /**
- * The subscribers that share a run. It exists while it has any, or a cached result. Its query runs for the caller who
- * came first, and no subscriber gets a result that depends on more of that caller than the family's `sharing`.
+ * The subscribers that share one execution of a query. It exists while it has any, or a cached result. Its query runs
+ * for the caller who came first, and no subscriber gets a result that depends on more of that caller than the family's
+ * `sharing`.
  */
 export interface Group<Member> extends Tracked, Caller {
   readonly family: Family<Member>;
@@ -107,8 +109,8 @@ export class Groups<Member> {
   }
 
   /**
-   * Replaces all groups of a query, after a run has shown that they must share otherwise. Returns the new group of that
-   * run's caller, and the members of the old groups, which are now in none.
+   * Replaces all groups of a query, after an execution has shown that they must share otherwise. Returns the new group
+   * of that run's caller, and the members of the old groups, which are now in none.
    */
   regroup(ran: Group<Member>, sharing: Sharing): { group: Group<Member>; members: readonly Member[] } {
     const family: Family<Member> = { ...ran.family, sharing, groups: new Map() };

@@ -1,6 +1,6 @@
 /**
- * Queries that a node answers from its own state, which may be stale. They are answered in slices, because very many
- * can arrive at once.
+ * Answers queries from this node's own state, without asking other nodes, so the results may be stale. It answers a few
+ * at a time, because very many can arrive at once and would block the event loop.
  * @module
  */
 import type { Query } from "../../protocol/client-messages.ts";

@@ -1,6 +1,6 @@
 /**
- * Finds the subscriptions that a changed name concerns, at a cost that does not grow with the number of other
- * subscriptions.
+ * Maps a name that a command has changed, such as a key, to the subscriptions that watch that name or a prefix of it.
+ * The cost of a lookup does not grow with the number of other subscriptions.
  * @module
  */
 import type { NamePattern } from "../../protocol/access.ts";

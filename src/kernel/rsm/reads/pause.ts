@@ -1,5 +1,6 @@
 /**
- * The pause between two batches of work for subscribers, which leaves the node's time to the writers.
+ * Computes when the primary may next do a batch of work for live queries. Each batch adds a pause in proportion to its
+ * cost, so that subscribers cannot take all of the node's time from the writers.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * Code that linearizable and local reads share: the bound on waiting reads, and sending an answer.
+ * Executes one query and sends its answer, and bounds the number of queries that may wait. Both linearizable reads and
+ * local (possibly stale) reads use this code.
  * @module
  */
 import type { Asker, Exception } from "../../protocol/machine.ts";

@@ -1,6 +1,7 @@
 /**
- * Digests of the whole state, for `status --verify`. The entry that ends a given session marks the log index, so that
- * all replicas take theirs at the same one. A digest is computed in slices while the state moves on.
+ * Computes a digest of a replica's whole state, so that `viewstamp status --verify` can compare the replicas. All must
+ * do so at the same log index, so the request names a session, and each replica starts at the entry that ends it. The
+ * digest is computed in slices while execution goes on.
  * @module
  */
 import type { AskDigest, RefusalCode } from "../../protocol/client-messages.ts";

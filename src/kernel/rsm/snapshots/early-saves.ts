@@ -1,6 +1,6 @@
 /**
- * Brings a snapshot forward, so that a restart has little to replay (docs/internals/storage.md). The log does not need
- * such a snapshot, so it is taken only while snapshots are cheap and succeed.
+ * Decides when to take a snapshot before the log's size calls for one, so that a restart has little to replay
+ * (docs/internals/storage.md). Such a snapshot is optional, so it is taken only while snapshots are cheap and succeed.
  * @module
  */
 import type { CoreOptions } from "../../protocol/options.ts";

@@ -28,11 +28,11 @@ export class SnapshotManager {
   readonly #writePauses: PauseSaves | undefined;
   readonly #early: EarlySaves;
   #newest: SnapshotInfo | undefined;
-  /** Why the newest snapshot cannot be read. Until it is replaced, only the memory holds the whole state. */
+  /** Why the newest snapshot cannot be read. Until it is replaced, only the memory has the whole state. */
   #corruption: string | undefined;
   /** Why the last snapshot was begun. */
   #need: Need = "required";
-  /** The index of the last snapshot that was begun to keep the log from edited handlers. */
+  /** The index of the last snapshot that was begun so that no edited handler replays the log. */
   #savedForEdits = 0;
   /** `policy.shrunkAt` when the storage last dropped its previous snapshot. */
   #droppedFor = 0;
@@ -124,7 +124,8 @@ export class SnapshotManager {
   }
 
   /**
-   * A node that catches up from a snapshot lacks the history that watchers need, so the log is kept while one is away.
+   * A node that catches up from a snapshot lacks the history that watchers need, so the log is retained while one is
+   * away.
    */
   #saveEarly(): void {
     const { log, output } = this.#node;

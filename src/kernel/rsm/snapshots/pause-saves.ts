@@ -1,6 +1,7 @@
 /**
- * Calls for a snapshot of a small state once the commands of users' machines pause. A process that is interrupted and
- * edited then has none of them to replay (docs/internals/machines.md#edits-and-replays).
+ * Asks for a snapshot whenever commands to users' machines pause, provided that the state is small. A developer may
+ * kill the process and edit a handler. The new code then has no old commands to replay, with possibly different results
+ * (docs/internals/machines.md#edits-and-replays).
  * @module
  */
 import type { Measured } from "../../protocol/machine-memory.ts";

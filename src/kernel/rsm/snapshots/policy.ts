@@ -12,8 +12,8 @@ import type { Output } from "../output.ts";
 const OTHER_RECORD_BYTES = 256;
 
 /**
- * A snapshot rewrites the whole state, so by default it waits until the log has grown by this share of the state.
- * A starting node holds its log as objects and executes it, which limits the wait to a few intervals.
+ * A snapshot rewrites the whole state, so by default it waits until the log has grown by this share of the state. A
+ * starting node loads its log as objects and executes it, which limits the wait to a few intervals.
  */
 const LOG_PER_STATE_BYTE = 1 / 2;
 const MAX_INTERVALS = 4;

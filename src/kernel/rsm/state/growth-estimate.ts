@@ -1,6 +1,7 @@
 /**
- * Estimates what the entries since the last measurement have added to the state. Each is assumed to keep its input, and
- * a budget besides. Each handler has its own budget, so a bulk load does not make cheap commands wait.
+ * Estimates how much the state has grown since its size was last measured, so that the memory quota applies between
+ * measurements too. Each command is assumed to add its input, plus a *budget* that is learned from the measurements.
+ * Each handler has its own budget, so a bulk load does not make cheap commands look expensive.
  * @module
  */
 import type { Callee } from "../../protocol/machine-memory.ts";

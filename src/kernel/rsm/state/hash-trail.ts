@@ -1,5 +1,6 @@
 /**
- * The running hash at recent log indexes, so that two replicas can be compared at the same one.
+ * Remembers the hash of a replica's results at each recent log index. Replicas execute at different speeds, and with
+ * this history their hashes can still be compared at the same index.
  * @module
  */
 import type { HashRun, SeqnoRange } from "../../protocol/results.ts";

@@ -1,7 +1,7 @@
 /**
- * Replicated time, which is not a wall clock. Each primary advances it with its monotonic clock, starting from the
- * latest time that it knows from its predecessor's entries or heartbeats. So it advances in an idle cluster too, and
- * never runs faster than real time.
+ * Maintains *replicated time*, the clock that log entries carry and that machines see as `ctx.now`. It is not a wall
+ * clock. Each primary advances it with its own monotonic clock, from the latest time that it knows of its predecessor.
+ * So it advances in an idle cluster too, and is never faster than real time.
  * @module
  */
 import type { UptimeReading } from "../../protocol/uptime.ts";

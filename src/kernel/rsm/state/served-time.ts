@@ -1,7 +1,7 @@
 /**
- * The replicated time until which this node knows that the cluster could commit. Replicated time also runs on a primary
- * that cannot commit, but nobody can renew an HTTP lease there. So from feature level 7 the primary logs such a pause,
- * and the gateway takes it off the clock of leases and idempotency keys.
+ * Tracks the last moment at which, as far as this node knows, the cluster could commit. The cluster's clock also
+ * advances while it cannot, but clients cannot renew their HTTP leases then. So the primary logs the length of such a
+ * pause, and leases and idempotency keys do not count it.
  *
  * A new primary knows when the pause began from its last entry and the unbroken heartbeats after it. If it has missed
  * some, a lease only lasts longer, by at most its TTL.

@@ -1,5 +1,6 @@
 /**
- * The session table in the replicated state. It retains replies, so that a retried request runs only once.
+ * Stores the client sessions, as a part of the replicated state. A session retains each reply until the client
+ * acknowledges it, so that a retried request gets the same reply and is executed only once.
  * @module
  */
 import { type SessionId, sessionIdOf } from "../../protocol/session.ts";

@@ -1,7 +1,7 @@
 /**
- * Tracks how much memory the machines' state takes. Tables, and machines with an `Account`, count their own. Every node
- * measures the other machines from time to time, in slices, and estimates their growth in between.
- * Execution never consults these figures.
+ * Tracks how much memory the machines' state takes, so that the primary can enforce the quota. Tables and some built-in
+ * machines count their own memory. Every node measures the other machines from time to time, in slices, and estimates
+ * their growth in between. The figures differ between nodes, so executing an entry never depends on them.
  * @module
  */
 

@@ -1,6 +1,7 @@
 /**
- * Puts off this node's part in a switch, so that the previous build can still open its data. A member neither offers
- * nor promises a version that it holds (docs/internals/machines.md).
+ * Implements the *upgrade hold*, which leaves operators time to roll back (docs/internals/machines.md#the-hold). Once
+ * the cluster has switched to new machine versions, the previous build can no longer open the data. So after its first
+ * start with new code, a member waits before it offers the new versions to the primary. Until then they are *on hold*.
  * @module
  */
 import type { HeldVersions } from "../../protocol/access.ts";
@@ -31,28 +32,37 @@ interface Dependencies extends Context {
 
 type FirstStarts = NonNullable<RecordedResult["firstStarts"]>;
 
-/** A machine that goes no further than `version`, which is 0 if it is not to be added, before a monotonic time. */
+/**
+ * The hold of one machine. Until the monotonic time `until`, this node offers no version above `version`, although its
+ * build has `newest`. A `version` of 0 means that the cluster does not have the machine yet, and must not add it.
+ */
 interface Limit extends MachineVersion {
   readonly newest: number;
   readonly until: number;
 }
 
-/** A restart repeats the log line only after this long, so that a script does not print it at every run. */
+/** A restart repeats the log line only after this long, so that a script does not print it every time. */
 const REMINDER_MS = 60_000;
 
-/** The key, beside the first starts, of the time since which a node has been outside the view. */
+/** In `#firstStarts`, the key of the time since which some node has been outside the view. */
 const ABSENCE = "absence";
 
 export class UpgradeHold implements HeldVersions {
   readonly #node: Dependencies;
-  /** The built-in machines, in the versions up to which they switch at once by default. */
+  /** The versions up to which the built-in machines are upgraded at once, without a hold by default. */
   readonly #floor: readonly MachineVersion[];
   readonly #newest: readonly MachineVersion[];
-  /** Built-in machines wait from the release's first start, so that frequent deploys cannot put them off for ever. */
+  /**
+   * Identifies the built-in machines' versions. Their hold counts from the first start with these, so that frequent
+   * deploys of the application cannot extend it for ever.
+   */
   readonly #releaseKey: string;
   readonly #buildKey: string;
   readonly #stored: FirstStarts;
-  /** Monotonic times, so that setting the wall clock ends no wait. Empty before the first tick. */
+  /**
+   * When this node first started with this release and with this build. The times are monotonic, so that setting the
+   * wall clock ends no hold. Empty before the first tick.
+   */
   readonly #firstStarts: Map<string, number> = new Map();
   #limits: readonly Limit[] = [];
   /** The limits whose time is not over. `#limits` also has those that are prolonged. */
@@ -74,7 +84,7 @@ export class UpgradeHold implements HeldVersions {
     this.#allowed = supported;
   }
 
-  /** The supported versions that are not held. It stays the same object until they change. */
+  /** The supported versions that are not on hold. The list stays the same object until they change. */
   get allowed(): readonly SupportedVersions[] {
     return this.#allowed;
   }
@@ -175,7 +185,9 @@ export class UpgradeHold implements HeldVersions {
     return this.#withLevelsAwaited(limits);
   }
 
-  /** A version that needs a held feature level waits for that level, so that it does not end the hold early. */
+  /**
+   * A version that needs a feature level that is on hold waits for that level, so that it does not end the hold early.
+   */
   #withLevelsAwaited(limits: Limit[]): Limit[] {
     const level = limits.find(({ name }) => name === SYSTEM_MACHINE);
     if (level === undefined) return limits;

@@ -1,5 +1,7 @@
 /**
- * The durable record of the machine versions that this node has promised to run, and of each upgrade's outcome.
+ * Stores two facts about machine upgrades on disk. The first is the versions that this node has promised to support, so
+ * that an older build refuses to start on the data. The second is whether each upgrade succeeded, so that a replay
+ * repeats that outcome.
  * @module
  */
 import type { Config } from "../../config/config.ts";
@@ -33,7 +35,7 @@ export class MachinesRecord {
     return this.#outcomes;
   }
 
-  /** The seqno of the last upgrade through `end` that this node executed, in any process run; 0 if there is none. */
+  /** The seqno of the last upgrade through `end` that this node executed, also before a restart; 0 if there is none. */
   lastExecuted(end: number): number {
     return this.#outcomes.findLast(({ seqno }) => seqno <= end)?.seqno ?? 0;
   }

@@ -1,7 +1,7 @@
 /**
- * How the primary switches the cluster to newer machine versions and adds machines. Once every member can run them, it
- * asks each for a durable promise; with all promises it appends the `upgrade` entry
- * (docs/internals/machines.md).
+ * Lets the primary switch the cluster to newer machine versions, or add machines (docs/internals/machines.md). Once
+ * every member's build supports the versions, the primary asks each member for a durable promise to go on supporting
+ * them. When all have promised, it appends the `upgrade` entry.
  * @module
  */
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";

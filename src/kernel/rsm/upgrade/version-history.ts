@@ -1,5 +1,6 @@
 /**
- * Which machine versions are in effect at each seqno of the log.
+ * Tells which machine versions, and so which features of the protocol, are in effect at any index of the log. It also
+ * answers for entries that are not executed yet.
  * @module
  */
 import type { MachineVersion } from "../../protocol/machine.ts";
@@ -29,7 +30,7 @@ export class VersionHistory {
     return hasFeature(this.after(seqno), feature);
   }
 
-  /** Whether an upgrade after `seqno` failed on this node, in this process run or an earlier one. */
+  /** Whether an upgrade after `seqno` failed on this node, also before a restart. */
   hasFailedUpgradeAfter(seqno: number): boolean {
     const { appliedSeqno, versions } = this.#state;
     return this.#record.hasFailedAfter(seqno) || this.#log.upgrades.hasFailedAfter(seqno, appliedSeqno, versions);
