@@ -1,6 +1,6 @@
 /**
- * The credential that an application signs for itself when it has the cluster's secret. It uses Web Crypto, because
- * `jose` must stay out of clients' bundles.
+ * Signs an admin credential, a JSON Web Token, for an application that connects with the cluster's secret. It uses Web
+ * Crypto directly, so that the library `jose` stays out of clients' bundles.
  * @module
  */
 import { APP_SUBJECT } from "./credentials.ts";

@@ -1,5 +1,6 @@
 /**
- * What a node knows of a caller once `Security` has verified its credential (docs/operations/security.md).
+ * Defines `Principal`: the name (*subject*), rights and expiry that a caller's verified credential states. It also
+ * derives the identity that machines see for that caller (docs/operations/security.md).
  * @module
  */
 import type { CallerIdentity } from "../protocol/allow.ts";

@@ -1,6 +1,7 @@
 /**
- * The credential with which a node forwards HTTP requests to the primary. It is not a JSON Web Token, because that has
- * one signature, and during a rotation the node cannot know which of its secrets the primary has.
+ * Signs and verifies the credential with which a node forwards HTTP requests to the primary. It has one signature for
+ * each of the node's secrets, because during a rotation the node cannot know which of them the primary has. A JSON Web
+ * Token could carry only one.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";

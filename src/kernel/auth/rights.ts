@@ -1,5 +1,6 @@
 /**
- * Rights: what a credential allows, and whether that covers what a call needs.
+ * Parses the rights that a credential grants, such as `admin` or `kv:read:users/*`, and checks whether they cover what
+ * a call needs.
  * @module
  */
 import {

@@ -1,5 +1,6 @@
 /**
- * The cluster's secret: generating one, and reading one or several.
+ * Generates the cluster's shared secret, and parses the secrets that an operator configures. There can be several, so
+ * that a secret can be rotated without downtime.
  * @module
  */
 import type { ViewstampError } from "../protocol/errors.ts";

@@ -1,5 +1,6 @@
 /**
- * What a node does with its secrets: it verifies credentials, and it signs and checks peer proofs and session tickets.
+ * Does a node's cryptography with the cluster's secrets. It verifies clients' credentials, and signs and checks two
+ * kinds of proof: that a peer knows the secret, and that a client owns a session.
  * @module
  */
 import type { Principal } from "./credentials.ts";
@@ -21,7 +22,7 @@ export interface Security {
   verify(credential: string, wallNow: number): Promise<Principal>;
   /** One HMAC for each secret, so that two nodes agree during a rotation whenever they share any secret. */
   sign(purpose: Purpose, data: Uint8Array): Uint8Array;
-  /** Whether `signature` holds the HMAC of `data` under one of the secrets. */
+  /** Whether `signature` contains the HMAC of `data` under one of the secrets. */
   isSigned(purpose: Purpose, data: Uint8Array, signature: Uint8Array): boolean;
   /** Random bytes for one handshake. */
   nonce(): Uint8Array;

@@ -1,7 +1,7 @@
 /**
- * Which sessions a connection may use. A session belongs to the subject that opened it. The proof is a ticket that the
- * client keeps: an HMAC over the cluster, the session and the subject. Any node can check it, so the cluster stores
- * nothing.
+ * Stops a client from using another user's session. A session belongs to the user (*subject*) that opened it, whose
+ * client gets a ticket: an HMAC over the cluster, the session and the subject. Any node can check the ticket when the
+ * client reconnects, so the cluster stores nothing.
  * @module
  */
 import { encodeValue } from "../protocol/codec/values.ts";

@@ -1,9 +1,10 @@
 /**
- * Decides whether a caller may make a call. Connections and HTTP requests share this rule.
+ * Decides whether a caller may make a call, for both connections and HTTP requests.
  *
- * A call needs the rights of every version that may execute it. A version that the node holds back cannot, so its
- * `names` and `allow` do not count. When the hold ends, the node closes the connections that have made such calls, so that they are
- * checked again. It offers the version only when such HTTP requests have ended.
+ * During an upgrade, a call must pass the access rules of every machine version that might execute it. A version that
+ * is *on hold* (delayed to allow a rollback) cannot execute it, so its rules do not count yet. When the hold ends, the
+ * node closes the connections that relied on this, and waits for such HTTP requests to finish before it offers the
+ * version.
  * @module
  */
 import type { CallAccess, HeldVersions } from "../protocol/access.ts";

@@ -1,6 +1,7 @@
 /**
- * The credentials that a node has verified lately. An HTTP caller sends its own with every request, and checking the
- * signature costs more than the rest of the request. A node's secrets never change while it runs.
+ * Caches the credentials that a node has verified lately. An HTTP caller sends its credential with every request, and
+ * checking the signature costs more than the rest of the request. The cache is safe because a node's secrets never
+ * change while it runs.
  * @module
  */
 import { expiredText, type Principal } from "./credentials.ts";

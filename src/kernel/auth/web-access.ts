@@ -1,5 +1,6 @@
 /**
- * Which web pages and proxies may use a node, over WebSocket and over HTTP.
+ * Decides from the `Host`, `Origin` and proxy headers whether a request may use a node, over WebSocket or HTTP. This
+ * stops a foreign web page from reaching a node through its visitor's browser.
  * @module
  */
 import type { Transport } from "../protocol/transport.ts";

@@ -1,5 +1,6 @@
 /**
- * Checks that this node and this build may use the stored data, and restores the newest snapshot.
+ * Prepares a node's start from its stored data: it checks that the data belongs to this node and that this build can
+ * run it, and then restores the newest snapshot.
  * @module
  */
 

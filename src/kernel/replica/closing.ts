@@ -1,5 +1,6 @@
 /**
- * Shuts a node down within a deadline: first its connections and then its listener, and its storage in parallel.
+ * Shuts a node down within a deadline, because the disk or the network may hang. It closes the connections and then the
+ * listener, and closes the storage at the same time.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,5 +1,6 @@
 /**
- * Creates the real replicated state and the real core.
+ * Creates a node's replicated state and its replication logic (the *core*). The I/O code gets them through this
+ * factory, so that tests can substitute their own.
  * @module
  */
 import { Core } from "../rsm/core.ts";

@@ -1,5 +1,5 @@
 /**
- * Keeps a node from starting on another node's data.
+ * Stops a node from starting on another node's data.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";

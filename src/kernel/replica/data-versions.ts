@@ -1,6 +1,6 @@
 /**
- * Keeps a build from starting on data that needs machine versions which the build lacks, or that its options would
- * keep in versions which no client can use.
+ * Stops a node from starting on data whose machine versions it cannot serve. Either its build lacks a version that the
+ * data needs, or `upgradeAfterMs` would delay an upgrade that the build cannot work without.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * Times the machines' code, and reports what blocks the node for long (docs/internals/resources.md#slow-handlers).
+ * Times the handlers and hooks of the machines, and warns of those that block the node for long. A blocked node misses
+ * heartbeats, and the cluster may take it for dead (docs/internals/resources.md#slow-handlers).
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,5 +1,6 @@
 /**
- * Starts a node that is given its id. `startReplica` calls this with all services; without them the kernel runs alone.
+ * Starts a node from `ReplicaOptions`, and returns the `Replica` with which its owner inspects and stops it. The
+ * caller's `Launcher` supplies the built-in services, if there are any.
  * @module
  */
 import { needsSecret } from "../auth/exposure.ts";

@@ -1,6 +1,6 @@
 /**
- * The counters and histograms of a node. They are fed from the steps of the core, need no timer, and are not
- * replicated.
+ * Collects a node's counters and histograms, for its metrics endpoint. They are updated after each event that the
+ * replication logic handles, so they need no timer. They are not replicated.
  * @module
  */
 import type { RefusalCode } from "../protocol/client-messages.ts";

@@ -1,5 +1,6 @@
 /**
- * What a node measures about itself, and the interface through which its HTTP routes see the node.
+ * Gathers what a node observes about itself: metrics, readiness, recent problems and past views. It also defines
+ * `HttpNode`, the interface through which the HTTP routes reach the node.
  * @module
  */
 import type { Security } from "../auth/security.ts";

@@ -1,5 +1,7 @@
 /**
- * A storage from the call of its `open` on, and what that call has read until a run takes it.
+ * Opens a node's storage, and caches the data that it has read until the node takes it. The two steps are separate
+ * because the public `open` must look at the data to learn which node it is, before it can create that node. This class
+ * also closes the storage safely if the start fails in between.
  * @module
  */
 import { assert } from "../protocol/errors.ts";

@@ -1,5 +1,7 @@
 /**
- * Tells the next start how far this process has come (docs/internals/machines.md#edits-and-replays).
+ * Writes two facts to disk for the node's next start (docs/internals/machines.md#edits-and-replays). One is the hash of
+ * the results that clients were given, so that a replay with edited handlers is noticed. The other is the handler that
+ * a replay is executing, so that the next start can name it if it hangs or kills the process.
  *
  * Invariant: no result of a user's machine leaves the primary before a record covers it.
  * @module

@@ -1,6 +1,7 @@
 /**
- * Whether a request through this node would be served. The answer comes from what the node has received recently, so a
- * probe causes no traffic between nodes. It is advice for load balancers and never affects the protocol.
+ * Answers readiness probes: would a request through this node be served? The answer comes from what the node has
+ * received recently, so a probe causes no traffic between nodes. It is advice for load balancers, and never affects the
+ * protocol.
  * @module
  */
 import type { NodeStatus } from "../protocol/client-messages.ts";

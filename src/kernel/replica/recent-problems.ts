@@ -1,6 +1,6 @@
 /**
- * Tracks the pauses and any divergence of the last few minutes. The core's own figures cover the whole process run, so
- * they would still warn an operator weeks later.
+ * Tracks the node's long pauses and any divergence of its state in the last ten minutes, for `status`. The node's other
+ * figures cover the time since its start, so they would still warn an operator weeks later.
  * @module
  */
 import type { NodeStatus } from "../protocol/client-messages.ts";

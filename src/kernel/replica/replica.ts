@@ -1,6 +1,7 @@
 /**
- * One node of a cluster in this process. It outlives a `NodeRun`, because a node whose data is quarantined starts
- * again.
+ * Represents one node of a cluster in this process, until it is stopped. If the node finds its data corrupt, it sets
+ * the files aside (a *quarantine*) and starts again empty. Each such start has its own `NodeLifetime`, and this object
+ * lasts across them.
  * @module
  */
 import { webAccessOf } from "../auth/web-access.ts";
@@ -31,7 +32,7 @@ export class ReplicaDriver implements RunOwner {
   #url: string;
   readonly #stopping = new AbortController();
 
-  /** The caller starts the first `run`, and `restart` starts each one after a quarantine. */
+  /** The caller starts the first `lifetime`, and `restart` starts each one after a quarantine. */
   constructor(setup: ReplicaSetup, started: Started, restart: (run: NodeRun) => void) {
     this.id = setup.id;
     this.#setup = setup;
@@ -81,8 +82,8 @@ export class ReplicaDriver implements RunOwner {
   ended(ending: Ending): void {
     if (ending.kind !== "quarantine" || this.#stopping.signal.aborted)
       return this.#stop(ending.kind === "failed" ? ending.error : undefined);
-    // The next run reports the quarantine. It listens at the bound address, which peers know, even if the first run
-    // asked for port 0.
+    // The next lifetime reports the quarantine. It listens at the bound address, which peers know, even if the first
+    // one asked for port 0.
     this.run = new NodeRun(this.#setup, this.#url, this);
     this.#restart(this.run);
   }

@@ -1,8 +1,9 @@
 /**
- * The start of a node, in order. `open`, `serve` and `startReplica` differ only in the plan that they pass.
+ * Starts a node in seven numbered steps. There are three ways to start one, the functions `open` and `startReplica` and
+ * the command `viewstamp serve`, and they differ only in the plan that they pass.
  *
- * - `open` needs the data to know which node it is, so its steps run as numbered: 1, 2, 3, 4, 5, 6, 7.
- * - `serve` and `startReplica` are given their id, and do not wait for the replay: 3, 1, 2, 4, 5, 7.
+ * - `open` needs the data to know which node it is, so it takes the steps as numbered.
+ * - `serve` and `startReplica` are given their id, and do not wait for the replay. Their order is 3, 1, 2, 4, 5, 7.
  * @module
  */
 import type { ViewstampError } from "../protocol/errors.ts";

@@ -1,6 +1,7 @@
 /**
- * Feeds events to the core one by one and performs their effects in order. At the end of each event-loop iteration it
- * sends the core an `iterationEnd` event, and then flushes that iteration's writes and messages as one batch.
+ * Drives a node's replication logic (the *core*), which does no I/O itself. It feeds events to the core one by one, and
+ * performs the effects that each returns. At the end of each event-loop iteration it sends the event `iterationEnd`,
+ * and then flushes that iteration's writes and messages as one batch.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
@@ -38,7 +39,7 @@ export class Stepper {
   #queue: CoreEvent[] = [];
   #stepping = false;
   #isFlushScheduled = false;
-  /** A timer that runs while the batch holds only commands whose commit can wait. */
+  /** A timer that runs while the batch has only commands whose commit can wait. */
   #wait: Timer | undefined;
   /**
    * A timer that runs after slow handlers. Until it fires, the node runs no others, and attends to peers and sessions.

@@ -1,6 +1,7 @@
 /**
- * Keeps one timer for the core's next tick. The timer is not moved when the deadline moves later, because that happens
- * with most commits. It is set again when it fires.
+ * Sets the timer that sends a node's replication logic its next `tick` event. Most commits move that deadline later,
+ * and resetting the timer each time would be costly. So the timer is moved only to an earlier time, and is otherwise
+ * set again when it fires.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";

@@ -1,6 +1,7 @@
 /**
- * Keeps the core's reading of the host's uptime true. The monotonic clock stops while the host is suspended, and an old
- * reading would then charge the suspension to keys that are written after it.
+ * Reads the host's uptime, by which the cluster measures how long it was down, and reads it again whenever the wall
+ * clock jumps. A jump may mean that the host was suspended, which stops the monotonic clock. With the old reading, the
+ * suspension would count against the TTLs of keys that are written after it.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,5 +1,6 @@
 /**
- * The recent views that this node has entered since it started. The history is neither stored nor replicated.
+ * Remembers the last views that this node has entered since it started, to show them to operators. The history is
+ * neither stored nor replicated.
  * @module
  */
 import type { NodeId } from "../protocol/view.ts";

@@ -29,8 +29,8 @@ export interface WriteBatcherOptions {
 }
 
 /**
- * The most messages that may wait for the disk. A working disk never holds up nearly this many, so the limit only
- * bounds memory while a disk hangs.
+ * The most messages that may wait for the disk. A working disk never delays nearly this many, so the limit only bounds
+ * memory while a disk hangs.
  */
 const MAX_HELD = 100_000;
 

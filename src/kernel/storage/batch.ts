@@ -1,5 +1,6 @@
 /**
- * The bytes of one append: records packed into blocks of a bounded size.
+ * Encodes the records of one write to the log file. It packs them into checksummed blocks of a bounded size, in a
+ * buffer that is reused for the next write.
  * @module
  */
 import { Writer } from "../protocol/codec/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * The format of every file: a header, then blocks.
+ * Defines the format that the log, the snapshots and the other data files share: a header, and then checksummed blocks.
  *
  * The header has 20 bytes: `"VSTAMP"`, kind u8, format version u8, file id (8 random bytes), and their CRC-32 u32.
  *

@@ -1,6 +1,7 @@
 /**
- * Tells three kinds of failure apart. Only `Corruption` says something about the data, and leads to a quarantine. An
- * I/O error is reported as `StorageFailed`, and a bug of ours as `Internal`.
+ * Defines the storage's errors, and tells three kinds of failure apart. Only `Corruption` means that the data is bad,
+ * and makes the node set its files aside (a *quarantine*). An I/O error is reported as `StorageFailed`, and a bug in
+ * viewstamp as `Internal`.
  * @module
  */
 import { hasCode, ViewstampError } from "../protocol/errors.ts";

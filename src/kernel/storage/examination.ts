@@ -1,6 +1,6 @@
 /**
- * Judges a data directory without changing it. Recovery acts on the verdict and the offline tools report it, so the two
- * always agree.
+ * Reads a data directory without changing it, and finds it empty, sound or corrupt. A starting node acts on this
+ * verdict, and the offline tools report it, so the two always agree.
  * @module
  */
 
@@ -89,7 +89,7 @@ function* examineWithoutNote(
   const inventory = withoutQuarantined(files, note);
   const verdict = yield* judge(disk, inventory, keepsEntries);
   if (files.lastQuarantine > 0 && hasBegun(verdict)) return { files, inventory, note, verdict };
-  // The note held the cluster id, so we take that from as much of the log as is readable.
+  // The note contained the cluster id, so we take that from as much of the log as is readable.
   const replay = new LogReplay(disk, files, false);
   yield* catching(Corruption, replay.run());
   const isUnreadable = fault instanceof Unreadable || (verdict.type === "corrupt" && verdict.isUnreadable);

@@ -1,12 +1,17 @@
+/**
+ * Recognises the errors of a full disk and of a lack of file descriptors, and retries operations whose failure may soon
+ * pass.
+ * @module
+ */
 import { real } from "../time/real.ts";
 import { codeIn } from "./errors.ts";
 import type { Call, Steps } from "./steps.ts";
 
 const startTimer = real("setTimeout");
 
-/** Between two attempts. */
+/** The wait between two attempts. */
 export const RETRY_MS = 100;
-/** After so many more the error counts. */
+/** After this many retries, the error is thrown. */
 export const MAX_RETRIES = 100;
 
 export function isOutOfDescriptors(error: unknown): boolean {

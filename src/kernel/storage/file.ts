@@ -1,5 +1,5 @@
 /**
- * Durable storage in a directory.
+ * Provides `fileStorage`, which stores a replica's log and snapshots durably in a directory.
  * @module
  */
 
@@ -14,7 +14,8 @@ import { type GuardRecord, recordedGuard, recordGuard } from "./file/secured.ts"
 import { logStorage } from "./log-storage.ts";
 
 /**
- * Enough for thousands of small commits, and little enough that syncing it delays one by a few milliseconds at most.
+ * The zeros that are written ahead of the log, so that a commit need not grow the file. This is enough for thousands of
+ * small commits, and syncing it delays one by a few milliseconds at most.
  */
 const PADDING_BYTES = 512 * 1024;
 

@@ -1,7 +1,9 @@
 /**
- * The file `key-history`: what watchers need of the changes before the newest snapshot. It has that snapshot's file id,
- * so it counts for no other. Without it a watcher only reads its keys again. So it is never synced, a torn or corrupt
- * file counts as none, and a failed write does not fail the storage.
+ * Reads and writes the file `key-history`, which lists the changes to keys just before the newest snapshot, so that a
+ * client's watch can resume across a restart. The file has that snapshot's id, and is ignored with any other.
+ *
+ * Without the file, a watcher only has to read its keys again. So it is never synced, a corrupt one counts as missing,
+ * and a failed write does not fail the storage.
  * @module
  */
 import { blockOf, fileIdOf, HEAD_BYTES, headOf, hexOfId } from "./blocks.ts";

@@ -1,5 +1,6 @@
 /**
- * A log without its entries: where it begins, and which view appended which indexes.
+ * Tracks the shape of the log without its entries: where it begins, and the *span* of indexes that each view has
+ * appended. The storage uses it to check that each record can follow the earlier ones.
  * @module
  */
 import type { Run } from "../protocol/messages.ts";
@@ -62,7 +63,7 @@ export class LogShape {
     return contained;
   }
 
-  /** The index of the run that contains `seqno`. */
+  /** The index of the span that contains `seqno`. */
   #runAt(seqno: number): number {
     let low = 0;
     let high = this.#runs.length;

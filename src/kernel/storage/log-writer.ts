@@ -1,7 +1,7 @@
 /**
- * Writes the log with group commit, and starts a new segment when one is full. One batch is appended and synced at a
- * time; writes that arrive meanwhile form the next batch. A write is acknowledged only after the watermark that covers
- * it is written.
+ * Writes the log with group commit, and starts a new segment file when one is full. One batch is appended and synced at
+ * a time, and the writes that arrive meanwhile form the next batch. Before a batch is acknowledged, the log's new
+ * length is written to the *watermark* file, by which a later start detects a truncated log.
  * @module
  */
 

@@ -1,5 +1,5 @@
 /**
- * Storage in memory, which survives a restart of its replica but not of its process.
+ * Provides `memoryStorage`, whose data survives a restart of its replica but not of its process.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";

@@ -1,6 +1,9 @@
 /**
- * The file `progress`: one record that is overwritten in place and never synced. It is apart from `served-result`, so
- * that a write never waits for a sync. A torn or corrupt file counts as none.
+ * Reads and writes the file `progress`, in which a node notes the hash of its latest results and the handler that a
+ * replay is executing. The next start uses it to notice edited code, or to name a handler that crashed the process.
+ *
+ * The file has one record, which is overwritten in place. It is never synced, so that no reply waits for a sync, and a
+ * torn or corrupt file counts as missing.
  * @module
  */
 

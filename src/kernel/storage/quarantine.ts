@@ -1,6 +1,7 @@
 /**
- * Quarantines data: first writes a durable note, then renames the files. The note says which files it covers, so the
- * next start completes an interrupted quarantine.
+ * *Quarantines* a node's data, usually because it is corrupt: the files are renamed to `aside-*`, so that the node
+ * starts empty and nothing is deleted. A durable note is written first, and says which files are affected, so the next
+ * start can complete an interrupted quarantine.
  * @module
  */
 

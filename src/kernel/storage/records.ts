@@ -1,6 +1,7 @@
 /**
- * The records of the log: those of the storage contract, and the storage's own. Each is a code and its fields. A block
- * holds any number of records.
+ * Encodes and decodes the records of the log file. Most come from the replication logic, such as entries, views and
+ * Paxos votes. The storage adds its own, which refer to a snapshot or end a segment. Each record is a code followed by
+ * its fields.
  * @module
  */
 import * as v from "valibot";

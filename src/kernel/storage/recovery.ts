@@ -1,5 +1,6 @@
 /**
- * Opens a data directory according to the verdict of `examination.ts` (docs/internals/storage.md):
+ * Opens a data directory at a node's start, and recovers from a crash (docs/internals/storage.md). What happens depends
+ * on the state in which `examination.ts` finds the data:
  *
  * - empty: a new log begins.
  * - sound: a torn write is cut off, the rest is made durable, and the log continues.
@@ -11,8 +12,8 @@
  * Bytes that the disk fails to read count as corrupt, unless the node is alone. The fault may pass, and no peer would
  * replace its data, so it refuses to start.
  *
- * Any other I/O error or a bug is thrown, and quarantines nothing. Nor does an intact snapshot that the machines
- * cannot restore: `replica/boot.ts` fails the start.
+ * Any other I/O error or a bug is thrown, and quarantines nothing. Nor does an intact snapshot that the machines cannot
+ * restore: `replica/boot.ts` fails the start.
  * @module
  */
 

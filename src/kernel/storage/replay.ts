@@ -1,6 +1,7 @@
 /**
- * Replays the segments of a log, oldest first. Any contradiction is corruption: a checkpoint that does not match the
- * previous segment, a record that cannot follow, a sealed last segment, or a last segment shorter than its watermark.
+ * Reads the log's segment files at a start, oldest first, and rebuilds the stored state from their records. Any
+ * contradiction counts as corruption: a segment whose first block does not match the previous segment, a record that
+ * cannot follow the earlier ones, a missing last segment, or one that is shorter than was acknowledged.
  * @module
  */
 

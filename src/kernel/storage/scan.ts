@@ -1,3 +1,8 @@
+/**
+ * Reads the checksummed blocks of a data file in order, a piece at a time. It tells a write that a crash has torn,
+ * which is normal at the end of the log, from the corruption of bytes that were durable.
+ * @module
+ */
 import {
   BLOCK_HEAD_BYTES,
   type FileId,

@@ -1,5 +1,7 @@
 /**
- * Creates, seals and opens the segments of the log.
+ * Creates, seals and opens *segments*, the files of the log. A segment begins with a *checkpoint*, which sums up all
+ * earlier segments so that they can be deleted. A full one ends with a *seal*, a record which proves that the next
+ * segment exists.
  * @module
  */
 

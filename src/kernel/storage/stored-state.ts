@@ -1,6 +1,7 @@
 /**
- * The state that results from applying records, which defines their meaning. While the storage opens, it also keeps the
- * entries. Afterwards it keeps only the log's shape, for the checkpoints of new segments.
+ * Applies the log's records one by one, and so defines what each of them means. The result is what the node has stored:
+ * its identity, its view, its Paxos votes and its log. The entries themselves are collected only while the storage
+ * opens. Afterwards only their positions are tracked, to write the first block of each new segment.
  * @module
  */
 import { compareBallots } from "../protocol/ballot.ts";
@@ -27,7 +28,7 @@ interface ClosedSegment {
 }
 
 /**
- * Whether the node is a member of the newest view that it knows. If so, it holds everything committed before that view.
+ * Whether the node is a member of the newest view that it knows. If so, it has everything committed before that view.
  */
 export function isOfMember({ identity, view }: Metadata): boolean {
   return view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
@@ -36,7 +37,7 @@ export function isOfMember({ identity, view }: Metadata): boolean {
 export class StoredState {
   #facts: Metadata;
   readonly #shape: LogShape;
-  /** The entries after `#floor`; `undefined` once they are no longer kept. */
+  /** The entries after `#floor`; `undefined` once they are no longer collected. */
   #entries: Entry[] | undefined = [];
   #floor: number;
   #closed: readonly ClosedSegment[] = [];
@@ -82,7 +83,7 @@ export class StoredState {
     return hasSnapshot || this.#shape.end.seqno > 0 || isOfMember(this.#facts);
   }
 
-  /** From now on entries are not kept, only the shape of the log. */
+  /** From now on entries are not collected, and only the shape of the log is tracked. */
   forgetEntries(): void {
     this.#entries = undefined;
   }

@@ -1,5 +1,6 @@
 /**
- * The real clocks, timers and randomness, from web-standard globals.
+ * Provides the real clocks, timers and randomness. It uses only web-standard globals, so it also works in browsers and
+ * edge runtimes.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";

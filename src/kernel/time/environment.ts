@@ -1,5 +1,5 @@
 /**
- * The real environment, from web-standard globals.
+ * Provides the real `Environment`: the clocks, timers and randomness that nodes and clients use outside the simulator.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * Lets the event loop run once, whatever fake timers are installed.
+ * Schedules a callback for the end of the current event-loop iteration, on any runtime, and even if a test has
+ * installed fake timers. Nodes and clients use it to batch their messages and writes.
  * @module
  */
 import { real } from "./real.ts";

@@ -1,5 +1,6 @@
 /**
- * The clocks and timers of the process, as they were before a test faked them.
+ * Finds the process's real clocks and timers, even if a test has replaced the globals with fakes. A cluster inside a
+ * test's process would stop working on fake time.
  * @module
  */
 
@@ -16,7 +17,7 @@ type TimeGlobal =
 /**
  * A cluster runs on real time, whatever a test does to the clock of its own process. Call this once, as a module loads,
  * which ignores fake timers that are installed later. If the fake timers of Jest, Vitest or Sinon are installed
- * already, their `clock` holds the originals.
+ * already, their `clock` has the originals.
  */
 export function real<Name extends TimeGlobal>(
   name: Name,

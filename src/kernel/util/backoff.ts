@@ -1,5 +1,5 @@
 /**
- * Exponential back-off.
+ * Computes the wait before a retry, with exponential back-off and optional jitter.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * `instanceof` across copies of this package. A process can load both the `import` and the `require` build, and each
- * has its own classes.
+ * Makes `instanceof` work across copies of this package. A process can load both the `import` and the `require` build,
+ * and each has its own classes.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * Tells a `Buffer` from other bytes, and makes one. Browsers have none, so there all bytes stay a `Uint8Array`.
+ * Recognises and creates Node's `Buffer` without depending on it. Browsers have no such class, so there all bytes stay
+ * a `Uint8Array`.
  * @module
  */
 const runtime = globalThis as { readonly Buffer?: { isBuffer(value: unknown): boolean; readonly prototype: object } };

@@ -1,6 +1,7 @@
 /**
- * The digests of a table's rows and of a command's writes. They detect accidents and are not cryptographic. Nodes store
- * and compare sums of them, so a change here needs a new feature level.
+ * Computes short hashes of a table's keys and rows, by which replicas notice that their writes differ. The hashes
+ * detect accidents, and are not cryptographic. Nodes store and compare them, so they may change only with a new feature
+ * level, to which all nodes switch together.
  * @module
  */
 import { crc32 } from "./crc32.ts";

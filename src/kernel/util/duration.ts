@@ -1,5 +1,5 @@
 /**
- * A length of time in its two largest units, such as "3 h 20 min".
+ * Formats a length of time in its two largest units, such as "3 h 20 min".
  * @module
  */
 

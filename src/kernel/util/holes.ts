@@ -1,6 +1,7 @@
 /**
- * Arrays with empty slots, or *holes*. Most native methods take time or memory for each slot, and an array that is
- * indexed by id may have millions. These functions take both only for its items.
+ * Handles sparse arrays, whose empty slots are called *holes*. Most native methods take time or memory for each slot,
+ * and an array that a machine indexes by id may have millions. The cost of these functions depends only on the number
+ * of items.
  * @module
  */
 

@@ -1,6 +1,7 @@
 /**
- * A paged list that grows at its end and shrinks at both ends. An array of a million items is copied whole when it
- * grows or loses its first items, which blocks the event loop for tens of milliseconds.
+ * Implements a list that grows at its end and shrinks at both ends, for the log in memory. It stores its items in
+ * pages, because a plain array of a million items is copied whole when it grows or loses its first items, which blocks
+ * the event loop for tens of milliseconds.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * Keeps users' text from controlling the terminal or forging log lines. The CLI applies this to every line, and
- * the library to its errors and warnings.
+ * Escapes control characters, so that users' text cannot control the terminal or forge log lines. The CLI applies this
+ * to every line, and the library to its errors and warnings.
  * @module
  */
 

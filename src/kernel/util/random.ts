@@ -1,5 +1,6 @@
 /**
- * Seeded randomness for jitter. The core has no other source of randomness.
+ * Generates pseudo-random numbers from a seed, for the jitter of timeouts. The replication logic must be deterministic
+ * for the simulator, so it cannot use `Math.random`.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * Random numbers from the key stream of ChaCha20. They reveal neither the key nor each other.
+ * Generates the random numbers that machines use, from a secret key and the ChaCha20 key stream. Replicas with the same
+ * key get the same numbers, but a client that sees some of them cannot predict the others.
  * @module
  */
 import { chacha20 } from "@noble/ciphers/chacha.js";

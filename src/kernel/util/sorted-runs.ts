@@ -1,5 +1,6 @@
 /**
- * Sorts many items without a long pause: it sorts short runs as they fill, and merges them as the items are taken.
+ * Sorts many items without blocking the event loop for long. It sorts short batches as they fill, and merges them as
+ * the items are taken out.
  * @module
  */
 
@@ -8,7 +9,7 @@ const RUN_LENGTH = 2048;
 export class SortedRuns<Item> {
   readonly #compare: (a: Item, b: Item) => number;
   #open: Item[] = [];
-  /** Each run is descending, and the runs are in the order of their last items, the lowest last. */
+  /** Each batch is descending, and the batches are in the order of their last items, the lowest last. */
   readonly #runs: Item[][] = [];
 
   constructor(compare: (a: Item, b: Item) => number) {
@@ -37,7 +38,7 @@ export class SortedRuns<Item> {
     const runs = this.#runs;
     const lowest = run[run.length - 1]!;
     let low = 0;
-    // The search begins at the end, where a run stays if the items came nearly sorted.
+    // The search begins at the end, where a batch stays if the items came nearly sorted.
     for (let high = runs.length, middle = high - 1; low < high; middle = (low + high) >>> 1) {
       const other = runs[middle]!;
       if (this.#compare(other[other.length - 1]!, lowest) >= 0) low = middle + 1;

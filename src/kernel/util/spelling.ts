@@ -1,5 +1,5 @@
 /**
- * Suggestions for misspelled names of commands and options.
+ * Finds the name that a user probably meant, for the "did you mean" in an error about a misspelled command or option.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * Compares two versions of a `VersionedMap`. Nodes that they share are skipped, so the time depends on the writes
- * between them, and not on their size.
+ * Lists the keys that differ between two versions of a `VersionedMap`, which is a copy-on-write B+ tree. It skips the
+ * subtrees that they share, so the time depends on the writes between the versions, and not on the map's size.
  * @module
  */
 import type { Compare, Tree } from "./versioned-map.ts";

@@ -1,5 +1,5 @@
 /**
- * For a call whose failure only means that there is no answer.
+ * Turns an exception into `undefined`, for a call whose failure only means that there is no answer.
  * @module
  */
 

@@ -1,6 +1,7 @@
 /**
- * Warns of states that lack a field, or hold more than plain data (docs/guides/state-machines.md). A checked machine
- * gives the same replies and reaches the same state as the original.
+ * Wraps a user's machine so that it warns of two common mistakes: a restored state that lacks a field which `init` has,
+ * and a state with values that a snapshot cannot store (docs/guides/state-machines.md). The wrapped machine gives the
+ * same replies and reaches the same state as the original.
  * @module
  */
 import { isBuiltIn } from "../../machine/definitions/built-in.ts";

@@ -1,5 +1,6 @@
 /**
- * Finds the parts of a state that a snapshot would change, drop or refuse. It calls no getter.
+ * Finds the values in a machine's state that would not survive a snapshot, such as functions and class instances, so
+ * that the node can warn the user. It calls no getter, because that could change the state.
  * @module
  */
 import { rowsOf } from "../../machine/tables/table.ts";

@@ -1,6 +1,6 @@
 /**
- * How many connections a node accepts. Every connection takes a file descriptor, and a node that runs out of them can
- * neither reach its peers nor write its log.
+ * Computes how many connections a node accepts. Every connection takes a file descriptor, and a node that runs out of
+ * them can neither reach its peers nor write its log.
  * @module
  */
 import type { HandshakeLimits } from "../../protocol/transport.ts";

@@ -1,7 +1,7 @@
 /**
- * Detects two processes with one node id. A clone has the same incarnation and may advertise the same address, so the
- * only sign is that their connections keep replacing each other. A restart replaces at most one connection, and dials
- * that were held up arrive in one burst.
+ * Detects two processes that use one node id, for example after a disk was cloned. They may look identical, so the only
+ * sign is that their connections to this node replace each other again and again. A restart replaces at most one
+ * connection, and delayed dials arrive in one burst, so neither is mistaken for a clone.
  * @module
  */
 import { quoted } from "../../auth/rights.ts";

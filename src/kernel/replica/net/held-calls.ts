@@ -1,5 +1,7 @@
 /**
- * Remembers which of a connection's calls were allowed only because a version of their machine is held back.
+ * Notices when a connection's calls must be authorized again. A new machine version may have stricter access rules,
+ * which do not apply while the upgrade to it is *on hold* (delayed to allow a rollback). This class remembers whether
+ * the connection has made a call that only the old rules allow, so that the node can close it when the hold ends.
  * @module
  */
 import type { Verdict } from "../../auth/verdict.ts";

@@ -1,5 +1,6 @@
 /**
- * Inbound connections. Each one begins with the handshake and then belongs to a peer or a client.
+ * Accepts inbound connections and performs their handshake, with limits on its time and on the number of pending
+ * handshakes. It then hands each connection to the code for peers or the code for clients.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Passes clients' commands to the core no faster than the cluster commits them. Taken all at once, a burst would keep
- * the primary from its heartbeats and the backups from their acknowledgements, and overload would turn into view
- * changes. Keep-alives and reads do not wait here.
+ * Queues clients' commands, and passes them to the replication logic no faster than the cluster commits them. If it
+ * took a whole burst at once, the primary would miss its heartbeats and the backups their acknowledgements, so overload
+ * would cause view changes. Keep-alives and reads do not wait here.
  * @module
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";

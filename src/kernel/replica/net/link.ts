@@ -1,6 +1,7 @@
 /**
- * The connection that this node dials to one peer: handshake, back-off and heartbeat probes. It carries messages to the
- * peer. The peer's messages arrive over the connection that the peer dials.
+ * Maintains the connection that this node dials to one peer: it performs the handshake, probes the peer, and redials
+ * with back-off. The connection only carries messages to the peer. The peer's messages arrive over the connection that
+ * the peer dials.
  * @module
  */
 

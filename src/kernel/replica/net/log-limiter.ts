@@ -1,5 +1,6 @@
 /**
- * Keeps callers that are not authenticated, or that retry every second, from flooding the log.
+ * Limits how often a node logs the same warning, so that callers that are not authenticated, or that retry every
+ * second, cannot flood its output.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * The connections between this node and its peers. Every node dials every other, and a connection carries messages only
- * from the node that dialed it.
+ * Manages the connections between this node and its peers. Every node dials every other, and a connection carries
+ * messages only from the node that dialed it.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * Outgoing messages. The messages for one receiver are collected during an event-loop iteration and sent together at
- * its end.
+ * Batches outgoing messages. Each connection has an outbox, which collects its messages during an event-loop iteration
+ * and sends them together at the end.
  * @module
  */
 import type { Storage } from "../../protocol/storage.ts";

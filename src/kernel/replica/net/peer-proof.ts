@@ -25,7 +25,7 @@ import { type LocalNode, peerHello, refuseWelcome, rejection } from "./handshake
 
 /** What both proofs of one handshake cover. */
 export interface Transcript {
-  /** The frame as it was sent. It holds the dialer's nonce, id, role and versions. */
+  /** The frame as it was sent. It contains the dialer's nonce, id, role and versions. */
   readonly hello: Uint8Array;
   /** The listener's nonce. */
   readonly nonce: Uint8Array;

@@ -1,5 +1,6 @@
 /**
- * How many milliseconds a link waits before it dials its peer again.
+ * Computes how long a node waits before it dials a peer again, after a failed dial, a lost connection or a rejected
+ * handshake.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";

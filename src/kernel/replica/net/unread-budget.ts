@@ -1,7 +1,7 @@
 /**
- * Bounds the bytes that wait to be sent on all client connections together, relayed ones included. Above half of the
- * budget, long answers are refused and connections that have stalled are closed. Above all of it, the fullest
- * connections are closed.
+ * Bounds the bytes that wait to be sent on all client connections together, so that clients that do not read cannot
+ * exhaust the node's memory. Above half of the budget, long answers are refused and stalled connections are closed.
+ * Above all of it, the fullest connections are closed.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";

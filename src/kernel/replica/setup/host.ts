@@ -1,6 +1,6 @@
 /**
- * What a replica gets from whatever starts it: the services, and the facts about its process. Every part has a default,
- * with which the kernel runs alone.
+ * Defines `Host`: what a node gets from the code that starts it, namely the built-in services and facts about the
+ * process, such as its memory. `BARE_HOST` has defaults without any service.
  * @module
  */
 import type { Security } from "../../auth/security.ts";

@@ -1,6 +1,6 @@
 /**
- * The defaults that depend on how much memory a node has (docs/reference/limits.md). Everything that a node holds for
- * clients gets a share of the heap limit for long-lived objects.
+ * Derives a node's default limits from the size of its heap (docs/reference/limits.md). The state, the log, the
+ * sessions and each kind of buffer get a fixed share, so that together they cannot exhaust the memory.
  * @module
  */
 import { HEAP_SHARES } from "../../protocol/heap-shares.ts";

@@ -1,5 +1,5 @@
 /**
- * The options of a replica, and the checks of their shape and addresses.
+ * Defines the options of `startReplica`, and checks their shape and their addresses.
  * @module
  */
 import {

@@ -1,5 +1,6 @@
 /**
- * Wrappers around `node:fs` that retry and complete partial operations.
+ * Wraps the functions of `node:fs` for the file storage. The wrappers retry after transient errors, and continue a
+ * partial read or write until it is complete.
  * @module
  */
 
@@ -15,7 +16,7 @@ import { queueMicrotask } from "./timers.ts";
 /** Non-blocking, so that opening a named pipe fails at once instead of waiting for a writer. */
 export const READ: number = fs.constants.O_RDONLY | (fs.constants.O_NONBLOCK ?? 0);
 
-/** The data holds everything that clients stored, so only its owner may read it. Applied at creation only. */
+/** The data contains everything that clients stored, so only its owner may read it. Applied at creation only. */
 export const DIRECTORY_MODE = 0o700;
 export const FILE_MODE = 0o600;
 

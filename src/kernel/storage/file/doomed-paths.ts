@@ -1,6 +1,7 @@
 /**
- * Refuses a new data directory that the next build or deploy would remove: one in the output of Next.js, or one whose
- * path a shell would have changed, which lands beside the program.
+ * Refuses to create a data directory where the next build or deploy would delete it. One such place is the output
+ * folder of Next.js. Another is a path with an unexpanded `~` or variable, which would end up inside the program's own
+ * folder.
  * @module
  */
 import { readdirSync } from "node:fs";
@@ -8,7 +9,7 @@ import { resolve } from "node:path";
 import { invalidOption } from "../../protocol/option-checks.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 
-/** Each pattern matches up to the end of the directory that must hold something already. */
+/** Each pattern matches up to the end of the directory that must contain something already. */
 const MISTAKES: readonly (readonly [pattern: RegExp, cause: string])[] = [
   [/^(.*[\\/])?~([\\/].*)?$|^~.*|^.*[\\/]~[^\\/]*/s, '"~" is not expanded'],
   [/^.*\$[{(].*|^.*(\$[a-z_]|%[a-z_]\w{2,}%)[^\\/]*/is, "variables are not expanded"],

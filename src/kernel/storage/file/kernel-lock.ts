@@ -1,6 +1,7 @@
 /**
- * A lock on a directory that the kernel keeps while its holder is paused, and ends with it. It is taken on an
- * empty file, because users' scripts may lock the directory itself (docs/internals/storage.md).
+ * Locks a data directory with the operating system's file lock. Such a lock stays held while its process is paused, and
+ * is released when the process dies. It is taken on an empty file, because users' scripts may lock the directory itself
+ * (docs/internals/storage.md).
  *
  * A listening socket could not replace this lock: a refused connection may only mean that the listener runs on another
  * kernel. The forms for macOS and BSD, and locks on NFS, are not tested.

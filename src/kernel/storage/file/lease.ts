@@ -1,7 +1,7 @@
 /**
- * Renews a held directory lock. The owner rewrites the lock file every half second, so that processes which cannot see
- * the owner know that it is alive. An owner that has missed renewals, because it was paused, checks that it still holds
- * the lock before it writes or answers.
+ * Renews this process's lock on its data directory. The owner rewrites the lock file every half second, so that
+ * processes which cannot see the owner know that it is alive. An owner that has missed renewals, because it was paused,
+ * checks that it still holds the lock before it writes or answers.
  *
  * The owner first rewrites its file and then checks for a higher lock. A process that takes over first creates the
  * higher lock and then checks whether the file was rewritten. So in a race, at least one sees the other.
@@ -42,7 +42,7 @@ const PROBE_TRIPS = 16;
 
 interface Renewal {
   readonly waiting: Done[];
-  /** What holds it up, once it is late. `queue`: the application fills the thread pool or the event loop. */
+  /** What delays it, once it is late. `queue`: the application fills the thread pool or the event loop. */
   delay?: "queue" | "disk";
 }
 

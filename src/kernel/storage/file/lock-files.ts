@@ -1,6 +1,7 @@
 /**
- * The files that name a directory's owner: `lock-N`, which it renews, and `owner-N`, which it does not. The second
- * shows that a missing lock file was deleted and not released.
+ * Lists and reads the files that say which process owns a data directory. The owner regularly rewrites `lock-N`, and
+ * writes `owner-N` once. If only the second exists, the lock file was deleted by mistake, and the lock was not
+ * released.
  * @module
  */
 import { lstatSync, readdirSync, readFileSync, statSync, unlinkSync } from "node:fs";

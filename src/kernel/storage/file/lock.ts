@@ -1,7 +1,8 @@
 /**
- * Decides which process owns a data directory. The kernel's lock comes first (`kernel-lock.ts`). Then the lock files
- * are judged: those of a dead process are taken over at once, and those of an owner that is not visible when they stop
- * being renewed (`lease.ts`). The argument is in docs/internals/storage.md.
+ * Makes sure that only one process uses a data directory (docs/internals/storage.md has the argument). A process first
+ * takes the operating system's file lock, and then examines the lock files, which also work where that lock does not.
+ * It takes over at once from an owner that it knows to be dead. If it cannot see the owner, as in another container, it
+ * waits until the lock file is no longer renewed.
  *
  * Lock files have increasing numbers. To take over, a process creates a higher one and then checks that no other
  * process has done so. So two processes that find the same dead owner cannot both win.

@@ -22,7 +22,7 @@ export interface Owner {
    * key.
    */
   readonly home: string | undefined;
-  /** Tells apart the runs of a program that is restarted within one process. */
+  /** Differs for each start of a program that is restarted within one process. */
   readonly run?: number;
   /** Absent in the main thread. */
   readonly thread?: number;

@@ -1,5 +1,6 @@
 /**
- * The file `secured`, by which a data directory remembers that its node had a secret.
+ * Reads and writes the file `secured`, which records that a data directory's node had a secret. A later start without
+ * one is then refused, so that a forgotten setting cannot open the node to everyone.
  * @module
  */
 import { lstatSync, readFileSync, renameSync, rmSync } from "node:fs";

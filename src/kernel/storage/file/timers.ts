@@ -1,5 +1,6 @@
 /**
- * What the files of this folder use in place of the globals, because a node may share its thread with fake timers.
+ * Exports the real timers and clocks for the file storage. A node may share its thread with a test that has replaced
+ * the globals with fake timers.
  * @module
  */
 import * as timers from "node:timers";

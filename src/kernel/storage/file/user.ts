@@ -1,5 +1,6 @@
 /**
- * Gives the files that root creates in a data directory to the directory's user, which could not open them otherwise.
+ * When the process runs as root, this makes the data directory's user the owner of each new file. Otherwise a node that
+ * later runs as that user could not open the files.
  * @module
  */
 
@@ -19,7 +20,7 @@ import process from "node:process";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 import { FILE_MODE } from "./calls.ts";
 
-/** A volume often belongs to root and is writable by others. Its log then shows the user. */
+/** The directory's owner. If that is root, as is usual for a mounted volume, it is the owner of the log instead. */
 export function userOf(directory: string): { readonly uid: number; readonly gid: number } {
   const own = statSync(directory);
   if (own.uid !== 0) return own;
