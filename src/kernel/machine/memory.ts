@@ -2,8 +2,8 @@
  * The memory of a cluster's machines. A machine with an `Account` counts its own, and the others are measured.
  * @module
  */
+import type { Reserve } from "../protocol/access.ts";
 import { calleeOf } from "../protocol/calls.ts";
-import type { Gauge } from "../protocol/machine.ts";
 import {
   type Callee,
   type Counted,
@@ -37,7 +37,7 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
   *measure(): Generator<Measured, undefined, undefined> {
     for (const runner of this.#router.running) {
       if (runner.account !== undefined) continue;
-      const isReserved = runner.chain.some(({ commands }) => Object.values(commands).some(({ reserve }) => reserve));
+      const isReserved = runner.reserves.length > 0;
       try {
         let bytes = 0;
         for (const step of measureState(runner)) {
@@ -124,8 +124,13 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
     });
   }
 
-  gaugesOf(machine: string): readonly Gauge[] {
-    return this.#router.find(machine)?.gauges(0, undefined) ?? [];
+  get reserves(): readonly Reserve[] {
+    return [...new Set(this.#router.running.flatMap(({ reserves }) => reserves))];
+  }
+
+  adviceOf(use: MemoryUse | undefined): string {
+    const runner = use && this.#router.find(use.machine);
+    return runner?.account?.advice?.(use!.bytes, runner.gauges(0, undefined)) ?? "";
   }
 
   uses(): MemoryUse[] {

@@ -28,6 +28,8 @@ export interface Reserve {
   readonly name: string;
   /** Its size, as a part of the quota. */
   readonly share: number;
+  /** The name of a gauge that compares `Usage.reservedBytes` with this reserve. */
+  readonly gauge?: string;
   /** Whether its commands also pass the bound on retained replies. */
   readonly passesReplyBound?: true;
 }

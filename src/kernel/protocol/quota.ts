@@ -3,7 +3,7 @@
  * (docs/internals/resources.md). Only the primary asks, so execution never depends on the answers.
  * @module
  */
-import type { CallAccess } from "./access.ts";
+import type { CallAccess, Reserve } from "./access.ts";
 import type { Gauge } from "./gauge.ts";
 import type { Callee, Counted, MemoryUse } from "./machine-memory.ts";
 import type { SessionId } from "./session.ts";
@@ -79,6 +79,14 @@ export interface Excess extends Pick<Candidate, "body" | "access"> {
   readonly quota: string;
   /** Those that the caller may read. */
   readonly uses: readonly MemoryUse[];
+}
+
+/** What the machines declare about the quota. The kernel's own policy needs no more. */
+export interface QuotaDeclarations {
+  /** Those that the commands of the running machines may use. */
+  readonly reserves: readonly Reserve[];
+  /** Evaluates the machine's `Account.advice`. Empty if it has none. */
+  adviceOf(use: MemoryUse | undefined): string;
 }
 
 export interface QuotaPolicy {

@@ -1,11 +1,11 @@
 /**
- * The quota without a service's thresholds: a command that grows the state is admitted below the quota, or within the
- * reserve that it declares. A service's policy falls back on these rules.
+ * The kernel's own quota: a command that grows the state is admitted below the quota, or within the reserve that it
+ * declares. A service that needs further thresholds adds them to these rules.
  * @module
  */
 import { largestMachineText, STATE_IS_FULL } from "../protocol/memory-uses.ts";
-import type { Admitter, Candidate, Demand, Excess, QuotaPolicy, Usage } from "../protocol/quota.ts";
-import { freeForWrites, freeInReserve, stateGauge } from "./usage.ts";
+import type { Admitter, Candidate, Demand, Excess, QuotaDeclarations, QuotaPolicy, Usage } from "../protocol/quota.ts";
+import { freeForWrites, freeInReserve, reserveGauges, stateGauge } from "./usage.ts";
 
 export function plainDemand({ access: { grows, reserve }, callee }: Candidate, usage: Usage): Demand | undefined {
   if (!grows) return undefined;
@@ -30,8 +30,13 @@ const PLAIN_ADMITTER: Admitter = {
   takeTick: () => undefined,
 };
 
-export const PLAIN_POLICY: QuotaPolicy = {
-  admitter: () => PLAIN_ADMITTER,
-  adviceFor: (excess) => plainAdvice(excess, largestMachineText(excess.uses)),
-  gauges: (usage) => [stateGauge(usage)],
-};
+export function plainPolicy(machines: QuotaDeclarations): QuotaPolicy {
+  return {
+    admitter: () => PLAIN_ADMITTER,
+    adviceFor: (excess) => plainAdvice(excess, largestMachineText(excess.uses) + machines.adviceOf(excess.uses[0])),
+    gauges: (usage) => [stateGauge(usage), ...reserveGauges(usage, machines.reserves)],
+  };
+}
+
+/** For a machine that declares nothing. */
+export const PLAIN_POLICY: QuotaPolicy = /* @__PURE__ */ plainPolicy({ reserves: [], adviceOf: () => "" });

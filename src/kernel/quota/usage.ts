@@ -45,6 +45,11 @@ export function stateGauge({ quota, bytes, charge }: Usage): Gauge {
   return { name: "state_bytes", value: bytes, limit: charge === bytes ? quota : Math.round((quota * bytes) / charge) };
 }
 
+export function reserveGauges(usage: Usage, reserves: readonly Reserve[]): Gauge[] {
+  const { reservedBytes: bytes } = usage;
+  return reserves.flatMap((one) => (one.gauge ? gaugeWithin(one.gauge, bytes, freeInReserve(usage, one, bytes)) : []));
+}
+
 /** The limit is where the value would meet its threshold, if only more of the same were added. */
 export function gaugeWithin(name: string, value: number, free: number): Gauge[] {
   return value === 0 && free <= 0 ? [] : [{ name, value, limit: Math.max(0, Math.ceil(value + free)) }];

@@ -8,13 +8,13 @@ import type { QuotaSource } from "../../kernel/machine/contracts/services.ts";
 import type { MemoryUse } from "../../kernel/protocol/machine-memory.ts";
 import type { QuotaPolicy } from "../../kernel/protocol/quota.ts";
 import { plainAdvice } from "../../kernel/quota/plain-policy.ts";
-import { stateGauge } from "../../kernel/quota/usage.ts";
+import { reserveGauges, stateGauge } from "../../kernel/quota/usage.ts";
 import { JobAdmitter } from "../jobs/admission/admitter.ts";
 import { jobAdvice } from "../jobs/admission/advice.ts";
 import { jobGauges, withJobs } from "../jobs/admission/free-quota.ts";
 import { JobMemory } from "../jobs/admission/job-memory.ts";
 import { JOB_LEVELS } from "../jobs/machine/levels.ts";
-import { lockGauges } from "../locks/machine/reserves.ts";
+import { LOCK_RESERVES } from "../locks/machine/reserves.ts";
 import { largestUseText } from "./use-texts.ts";
 
 export function quotaOfServices(source: QuotaSource): QuotaPolicy {
@@ -27,8 +27,7 @@ export function quotaOfServices(source: QuotaSource): QuotaPolicy {
     adviceFor(excess) {
       // The largest queue may have only results, which give way by themselves. So queues are ranked by what they keep.
       const uses = excess.uses.toSorted((a, b) => keptBy(b) - keptBy(a));
-      // The gauges of other machines than `kv` may be too slow to compute for each refusal.
-      const largest = largestUseText(uses, source.gaugesOf("kv"));
+      const largest = largestUseText(uses) + source.adviceOf(uses[0]);
       return jobAdvice(excess, largest, memory) ?? plainAdvice(excess, largest);
     },
 
@@ -36,7 +35,9 @@ export function quotaOfServices(source: QuotaSource): QuotaPolicy {
       const most = (figure: "backlogOf" | "idBytesOf"): number =>
         Math.max(0, ...uses.map(({ queue }) => (queue === undefined ? 0 : memory[figure](queue))));
       const { backlog, work, finished } = jobGauges(withJobs(usage), most("backlogOf"), most("idBytesOf"));
-      return [...backlog, stateGauge(usage), ...work, ...lockGauges(usage), ...finished];
+      // The gateway's leases use this reserve even on a node without the lock machine.
+      const reserved = reserveGauges(usage, [LOCK_RESERVES.requests]);
+      return [...backlog, stateGauge(usage), ...work, ...reserved, ...finished];
     },
   };
 }

@@ -13,6 +13,7 @@ import { EntryMap, SideTable } from "./counted-map.ts";
 import { byPair, Expiries, firstKey, type Pair } from "./expiries.ts";
 import { History } from "./history.ts";
 import { PinnedScans } from "./pinned-scans.ts";
+import { fencesAdvice } from "./quota-advice.ts";
 import { type KvKept, type KvState, type KvValue, packed } from "./values.ts";
 
 /** What a key has besides its value. Snapshots share these objects, so they are replaced and never changed. */
@@ -225,6 +226,7 @@ export const account: Account<KvState> = {
     return (state as EntryMap).bytes + attributes.bytes + deletedFences.bytes + endedSessions.bytes;
   },
   count: (state) => ({ valueBytes: (state as EntryMap).valueBytes }),
+  advice: fencesAdvice,
 };
 
 /** The keys that changed after a log index, or `undefined` if the history does not reach back that far. */

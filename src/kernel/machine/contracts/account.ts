@@ -2,6 +2,7 @@
  * A machine's running count of its memory. The quota uses it instead of measuring what `snapshot` yields.
  * @module
  */
+import type { Gauge } from "../../protocol/gauge.ts";
 import type { Counted } from "../../protocol/machine-memory.ts";
 import type { StepContext } from "../definitions/definition.ts";
 
@@ -14,6 +15,8 @@ export interface Account<State> {
   /** How `bytes` divides. Execution depends on `droppableBytes`, so a change to it needs a new machine version. */
   readonly count?: (state: State) => Partial<Omit<Counted, "bytes">>;
   readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number, isHeldBack: boolean]>;
+  /** What a refusal adds after "machine … takes …", if this machine is the largest. `gauges` are the machine's own. */
+  readonly advice?: (bytes: number, gauges: readonly Gauge[]) => string;
   /** Executes a tick that `Admitter.takeTick` has proposed. Every replica runs it at the same entry. */
   readonly onTick?: (state: State, body: object, ctx: StepContext) => void;
 }

@@ -3,10 +3,10 @@
  * @module
  */
 import type { CallAccess } from "../../protocol/access.ts";
-import type { EntryContext, Gauge, MachineVersion, Notice } from "../../protocol/machine.ts";
-import type { QuotaPolicy } from "../../protocol/quota.ts";
+import type { EntryContext, MachineVersion, Notice } from "../../protocol/machine.ts";
+import type { QuotaDeclarations, QuotaPolicy } from "../../protocol/quota.ts";
 import type { SessionId } from "../../protocol/session.ts";
-import { PLAIN_POLICY } from "../../quota/plain-policy.ts";
+import { plainPolicy } from "../../quota/plain-policy.ts";
 import type { Account } from "./account.ts";
 import type { Executor, Running } from "./interceptor.ts";
 import type { Participants } from "./participants.ts";
@@ -34,21 +34,20 @@ export const NO_SERVICES: Services = {
   intercept: (inner) => inner,
   contentOf: () => 0,
   wrappers: /* @__PURE__ */ new Map(),
-  quota: () => PLAIN_POLICY,
+  quota: plainPolicy,
   outboxes: undefined,
   releasedMachines: [],
   knownFault: () => "",
 };
 
 /** What a `QuotaPolicy` may read. Nothing here throws or changes the state. */
-export interface QuotaSource {
+export interface QuotaSource extends QuotaDeclarations {
   readonly featureLevel: number;
   readonly running: readonly { readonly account: Account<object> | undefined; readonly state: object }[];
   /** The command that a command of the system machine wraps; any other command itself. */
   unwrapped(command: Uint8Array): Uint8Array;
   /** Evaluates a function that a service has added to the `Hints` of the command's handler. */
   hint(command: Uint8Array, name: string, session: SessionId): unknown;
-  gaugesOf(machine: string): readonly Gauge[];
 }
 
 /** Serves the machines whose definition has `queues`. */

@@ -4,9 +4,6 @@
  * @module
  */
 import type { Reserve } from "../../../kernel/protocol/access.ts";
-import type { Gauge } from "../../../kernel/protocol/machine.ts";
-import type { Usage } from "../../../kernel/protocol/quota.ts";
-import { freeInReserve, gaugeWithin } from "../../../kernel/quota/usage.ts";
 
 const name = "the locks' reserve";
 
@@ -14,12 +11,7 @@ export const LOCK_RESERVES: Readonly<Record<"data" | "requests" | "held", Reserv
   /** `runOnce` claims and single flights. They outlive their callers, so they must leave memory for locks. */
   data: { name, share: 1 / 16 },
   /** Lock requests and leases. */
-  requests: { name, share: 1 / 8 },
+  requests: { name, share: 1 / 8, gauge: "lock_bytes" },
   /** Records of locks that clients already hold. */
   held: { name, share: 3 / 16, passesReplyBound: true },
 };
-
-export function lockGauges(usage: Usage): Gauge[] {
-  const { reservedBytes } = usage;
-  return gaugeWithin("lock_bytes", reservedBytes, freeInReserve(usage, LOCK_RESERVES.requests, reservedBytes));
-}
