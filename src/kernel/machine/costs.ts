@@ -1,5 +1,6 @@
 /**
- * Finds the counts that a call belongs to, and reports what the calls and indexes of users' machines cost.
+ * Reports for `status` what the users' machines cost this node: how often each command and query ran, how long it took,
+ * and how large each index is.
  * @module
  */
 import { calleeOf } from "../protocol/calls.ts";

@@ -1,6 +1,7 @@
 /**
- * A digest of each machine's state, made from the chunks of a snapshot. Two builds may cut one state differently, so
- * neither chunk boundaries nor the grouping of items into top-level arrays count.
+ * Computes a digest of each machine's state from the chunks of a snapshot, so that `status --verify` can compare
+ * replicas. Two builds may split the same state into chunks differently, so the digest ignores chunk boundaries, and
+ * how items are grouped into top-level arrays.
  * @module
  */
 import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";

@@ -1,5 +1,5 @@
 /**
- * The size of a value on the wire.
+ * Provides `encodedLength`, with which a handler finds out how many bytes a value takes once it is encoded.
  * @module
  */
 import { encodeShortLived } from "../protocol/codec/values.ts";

@@ -1,5 +1,6 @@
 /**
- * The memory of a cluster's machines. A machine with an `Account` counts its own, and the others are measured.
+ * Adds up the memory that the states of all machines take, for the quota and for `status`. A machine with an `Account`
+ * counts its own memory as it changes. The others are measured by walking their state.
  * @module
  */
 import type { Reserve } from "../protocol/access.ts";

@@ -1,7 +1,7 @@
 /**
- * Tells the primary which machines must have their tick before an entry, so that no handler sees a time past a deadline
- * whose tick has not run. These are the users' machines with a `tick`. The built-in machines compare their deadlines
- * with the time in each command.
+ * Tells the primary which machines a command reaches that have a `tick` hook. If such a machine's deadline has passed,
+ * the primary appends a tick first, so that no handler sees a time after a deadline that has not been handled. Built-in
+ * machines need none of this, because each of their commands checks their deadlines.
  * @module
  */
 import { calleeOf } from "../protocol/calls.ts";

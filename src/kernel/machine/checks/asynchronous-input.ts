@@ -1,5 +1,6 @@
 /**
- * A node's search for an asynchronous schema, for input that is not in the log. It goes further than a client's, whose
+ * Lets a node refuse a call whose input schema is asynchronous, before the call enters the log. Machines must be
+ * synchronous, and some schema libraries take a check's promise for "valid". A client does a simpler test, because its
  * bundle must stay small.
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * Finds the fields of an input that its schema ignores. A client with an edited definition sends none that its own
- * schema ignores, so a node with the old code knows that it would lose a field if its schema ignores one.
+ * Finds the fields of a call's input that its schema ignores. This matters in a rolling deploy of an edited machine. A
+ * new client removes the fields that its own schema ignores. So if an old node's schema ignores a field, that field is
+ * new, and the node must not execute the call without it.
  * @module
  */
 import { encodeValue } from "../../protocol/codec/values.ts";
@@ -13,7 +14,7 @@ const MAX_TRIED_FIELDS = 32;
 
 /**
  * The input without the fields on which the schema's output does not depend; the input itself if it has none. Only the
- * output is compared, so this holds for every library, and for a schema that renames fields.
+ * output is compared, so this works for every library, and for a schema that renames fields.
  */
 export function withoutIgnored(schema: Schema, input: unknown): unknown {
   const output = outputOf(schema, input);

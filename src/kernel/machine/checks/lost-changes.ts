@@ -1,6 +1,9 @@
 /**
- * Finds a row that one run of a handler changed in place and did not store afterwards, among the rows that it used
- * recently. This is the check of feature level 6; see `RowWatch` for later levels.
+ * Catches a handler that changes a table's row in place and forgets to store it. A table returns copies of its rows, so
+ * the change would be silently lost, and the command fails instead.
+ *
+ * This older check sees only the rows that the handler used recently. It remains so that logs of feature level 6 replay
+ * as they ran, and `RowWatch` replaces it at later levels.
  * @module
  */
 import { encodeStored } from "../../protocol/codec/stored.ts";

@@ -1,5 +1,6 @@
 /**
- * Makes a decoded row announce its changes, so that nothing needs to hold the rows that stay unchanged.
+ * Wraps the copy of a table's row in proxies that report when a handler changes it. The check for changes that were
+ * never stored (`row-watch.ts`) then has to retain only the changed rows, and not every row that the handler has read.
  * @module
  */
 import { type Fields, isObject, kindOf } from "../plain/data.ts";

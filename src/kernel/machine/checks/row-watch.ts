@@ -1,11 +1,11 @@
 /**
- * Finds a copy of a row that one run of a handler changed and did not store, however many rows the handler has read
- * (docs/internals/machines.md#tables).
+ * Catches a handler that changes a table's row in place and forgets to store it (docs/internals/machines.md#tables). A
+ * table returns copies of its rows, so the change would be silently lost, and the command fails instead.
  *
- * A decoded copy can take many times the memory of its bytes, so holding every copy of a large table would exhaust the
- * heap. Later copies therefore have traps, and are held only for a while after a write has touched them. The check
- * misses only a write that no trap sees: to bytes that were taken before their copy was released, or by reflection, as
- * with `Map.prototype.set.call`.
+ * The first copies are retained, and compared when the handler returns. Doing that for a whole large table would
+ * exhaust the heap, so later copies are proxies, which are retained only for a while after a write. The check misses
+ * only a write that no proxy sees: to bytes that were taken before their copy was released, or by reflection, as with
+ * `Map.prototype.set.call`.
  * @module
  */
 
@@ -16,8 +16,8 @@ import { addParts, hasOwnChange, idOf, isStored, refuseLoss } from "./lost-chang
 import { behindTraps, RowTraps, type TrapListener, trapsOf } from "./row-traps.ts";
 
 /**
- * The first copies are ordinary objects, which are held and compared at the end. Later ones have traps. These limits
- * decide what a command does, so they are part of the feature level.
+ * The first copies are ordinary objects, which are retained and compared at the end. Later ones have traps. These
+ * limits decide what a command does, so they are part of the feature level.
  */
 const HELD_BYTES = 2 << 20;
 const COPY_BYTES = 64;
@@ -29,7 +29,7 @@ const STORED_BYTES = 1 << 20;
 /** Of more keys than this, the first and the latest are remembered. */
 const MAX_READ_KEYS = 1 << 16;
 
-/** The keys that a run has read from a table. Most runs never ask for one, so they are indexed late. */
+/** The keys that a handler has read from a table. Most handlers never ask for one, so they are indexed late. */
 class ReadKeys {
   readonly #unindexed: Key[] = [];
   #ids: Set<unknown> | undefined;
@@ -47,7 +47,7 @@ class ReadKeys {
   }
 }
 
-/** What a run has done to one table. */
+/** What a handler has done to one table. */
 class TableUse {
   /** `undefined` until the first read. Earlier writes can settle nothing, and are not noted. */
   readKeys: ReadKeys | undefined;
@@ -70,7 +70,7 @@ class Copy implements TrapListener {
   traps: RowTraps<Copy> | undefined;
   /** The bytes that the copy had when it was read, or last stored under any key. */
   stored: Packed;
-  /** The time of that read or write. Time counts the run's reads and writes. */
+  /** The time of that read or write. Time counts the handler's reads and writes. */
   at: number;
   wasStored = false;
   /** The generation of `TouchedCopies` that holds it; 0 if none does. */
@@ -213,7 +213,9 @@ export class RowWatch implements RowObserver {
   readonly #touched: TouchedCopies = new TouchedCopies();
   readonly #storedObjects: StoredObjects = new StoredObjects();
   #time = 0;
-  /** For each object in a held copy, the time at which that copy was last stored. Only a changed copy needs this. */
+  /**
+   * For each object in a retained copy, the time at which that copy was last stored. Only a changed copy needs this.
+   */
   #storedParts: Map<object, number> | undefined;
 
   /** Whether further copies have traps, which `structuredClone` refuses. */

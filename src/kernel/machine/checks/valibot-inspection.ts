@@ -1,6 +1,7 @@
 /**
- * Looks inside valibot schemas. Valibot treats the promise of an asynchronous callback as "valid", so such a callback
- * has to be found from outside.
+ * Looks inside valibot schemas for parts that a replicated machine must not use: asynchronous callbacks, and regular
+ * expressions that have state. Valibot treats a callback's promise as "valid", so the result of parsing does not reveal
+ * one.
  * @module
  */
 import { fallback, type GenericSchema, pipe, safeParse } from "valibot";
@@ -10,10 +11,10 @@ import { isThenable } from "./thenable.ts";
 type Part = Readonly<Record<string, unknown>>;
 type Callback = (...given: unknown[]) => unknown;
 
-/** The fields in which a schema holds other schemas, apart from `entries`. */
+/** The fields in which a schema has other schemas, apart from `entries`. */
 const STRUCTURE = ["item", "items", "key", "options", "pipe", "rest", "value", "wrapped"] as const;
 
-/** The field that holds the user's function, by the type of the schema or action. */
+/** The field that has the user's function, by the type of the schema or action. */
 const CALLBACKS: ReadonlyMap<unknown, string> = new Map([
   ...["check", "check_items", "every_item", "some_item", "partial_check", "guard"].map(
     (type) => [type, "requirement"] as const,

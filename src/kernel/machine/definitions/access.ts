@@ -1,5 +1,6 @@
 /**
- * Derives from the `names` and `grows` of a call which rights it needs, and whether the quota applies.
+ * Works out, before a call is executed, which rights its caller needs and whether the memory quota applies. Both follow
+ * from the call's definition: `names` says which names it touches, and `grows` whether it can add to the state.
  * @module
  */
 

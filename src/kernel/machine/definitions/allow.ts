@@ -1,5 +1,6 @@
 /**
- * The `allow` of commands and queries: whom a version of a machine admits, and the check just before a handler.
+ * Implements the option `allow` of a command or query, which says who may call it: for example only the server, or the
+ * users that a function accepts. Such a function is checked just before the handler.
  * @module
  */
 import { type Audience, EXCLUSION_TEXTS } from "../../protocol/allow.ts";
@@ -44,7 +45,8 @@ export function isForUsers(
 }
 
 /**
- * `subject` is passed apart from `ctx`, so that the users of a live query share its runs unless the function reads it.
+ * `subject` is passed apart from `ctx`, so that the users of a live query share its executions unless the function
+ * reads it.
  * @throws {ViewstampError} `NotAllowed`, or what the function throws
  */
 export function checkUser(

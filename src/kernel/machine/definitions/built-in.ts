@@ -1,7 +1,7 @@
 /**
- * Keeps a user's machine unchanged when a release adds a version to a built-in machine that it borrows from, as in
- * `previous: kv` or `...kv.commands`. The user's version number does not change with the release, so its behaviour and
- * snapshot format must not either (docs/guides/state-machines.md).
+ * Lets a user's machine reuse parts of a built-in one, as in `previous: kv` or `...kv.commands`, and pins those parts
+ * to a fixed built-in version (docs/guides/state-machines.md). A new release may change the built-in machine. The
+ * user's version number does not change with it, so its behaviour and snapshot format must not either.
  * @module
  */
 

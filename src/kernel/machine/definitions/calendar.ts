@@ -1,5 +1,5 @@
 /**
- * Access to the date for machines with `calendar: true`.
+ * Provides `dateOf`, with which a handler reads the cluster's date in a machine that has `calendar: true`.
  * @module
  */
 

@@ -1,5 +1,7 @@
 /**
- * The machine version in which a client sends a call. A cluster accepts the call once it runs that version.
+ * Chooses the machine version that a client names in each call. A cluster refuses a call of a version that it does not
+ * run yet. So the client names the oldest version in which the call is the same, and a new client works before the
+ * cluster is upgraded.
  * @module
  */
 

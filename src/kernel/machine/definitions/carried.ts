@@ -1,5 +1,6 @@
 /**
- * The types of values that have passed through a message, which has one kind of byte array.
+ * Describes at the type level how a value changes when it is sent in a call or a notice: each `Buffer` in it arrives as
+ * a plain `Uint8Array`.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * A machine and the versions before it.
+ * Lists all versions of a machine, by following `previous` from its newest definition. A definition with `since` counts
+ * as several versions.
  * @module
  */
 import type { AnyMachine } from "./definition.ts";

@@ -1,5 +1,5 @@
 /**
- * Several machines in one cluster.
+ * Provides `combine`, which lists several machines for one cluster, and checks such a list.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -1,5 +1,6 @@
 /**
- * Rules for the names of machines, commands and queries, which become members of a typed client.
+ * Checks the names of machines, commands and queries, both in the types and at run time. These names become members of
+ * a typed client, so they must be identifiers, and must not hide one of its own members.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -1,5 +1,6 @@
 /**
- * A machine's parts as the runner sees them: the state is any object, and inputs are `unknown`.
+ * Defines `Parts`, a machine's definition as a node sees it: without the user's types, so that the state is any object
+ * and inputs are `unknown`. The file also has the options and the error reports for executing a machine.
  * @module
  */
 
@@ -23,7 +24,7 @@ import type {
 } from "./definition.ts";
 import type { Signature } from "./signature.ts";
 
-/** An error in a machine's code. Errors differ between engines, so they are reported here and kept out of replies. */
+/** An error in a machine's code. Errors differ between engines, so they are reported here and left out of replies. */
 export interface MachineFault {
   readonly machine: string;
   /** The name of the command, query or hook (`tick`, `notices` …) that threw. */

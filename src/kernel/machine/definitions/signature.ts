@@ -1,5 +1,6 @@
 /**
- * What a client needs of a machine. The built-in machines have it apart, to keep their code out of a client's bundle.
+ * Defines a machine's *signature*: its name, its version and the schemas of its calls, which is all that a client
+ * needs. Each built-in machine exports its signature separately, so that its handlers stay out of a client's bundle.
  * @module
  */
 import type { AnyMachine, Schema } from "./definition.ts";

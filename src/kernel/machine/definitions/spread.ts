@@ -1,6 +1,7 @@
 /**
- * Definitions of the form `{ ...v2, version: 3, previous: v2 }`. The spread also copies `migrate` and `lowestVersion`,
- * which were written for the step to version 2.
+ * Handles a machine version that is written as a spread of the one before, as in `{ ...v2, version: 3, previous: v2 }`.
+ * The spread also copies `migrate` and `lowestVersion`, which were written for the step to version 2. This file
+ * recognises such inherited parts, so that they are not applied to the wrong step.
  * @module
  */
 import { isIdentity, isUnchanged, versionedInput } from "./call-version.ts";

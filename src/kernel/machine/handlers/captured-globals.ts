@@ -1,10 +1,11 @@
 /**
- * Libraries such as Lodash keep `Math.random` or `Date.now` when they load, and so miss the replacements that last for
- * one handler. Those two are therefore wrapped for good, in functions that give the real values outside a handler.
+ * Makes `Math.random` and `Date.now` deterministic in a handler even if a library, such as Lodash, captured them when
+ * it loaded. Replacing the globals for the duration of a handler would miss such a reference. So these two are wrapped
+ * permanently, in functions that give the real values outside a handler.
  *
- * The wrapper of `Math.random` has a random stream of its own, so that a logger that draws numbers on one node does not
- * shift the handler's. A library that has loaded earlier holds the engine's function, and only the running hash can
- * find its calls.
+ * The wrapper of `Math.random` has its own random stream, so that a logger that draws numbers on one node does not
+ * shift the handler's. A library that loaded before the wrapping still has the real function, and only the comparison
+ * of replicas' results can reveal its calls.
  * @module
  */
 import { runningHandler } from "./running-handler.ts";

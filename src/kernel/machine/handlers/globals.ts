@@ -1,7 +1,7 @@
 /**
- * Replaces globals while a user's handler runs: the clock, `Math.random` and `crypto.randomUUID` give the cluster's
- * values, and `structuredClone` accepts proxies. A replacement that the handler keeps gives the real values once it has
- * returned.
+ * Replaces globals while a user's handler runs, so that the handler is deterministic. The clock, `Math.random` and
+ * `crypto.randomUUID` then give the same values on every replica, and `structuredClone` accepts the state's proxies. A
+ * replacement that is called after the handler has returned gives the real values.
  * @module
  */
 import { stringified } from "../plain/proxy-guard.ts";
@@ -16,9 +16,9 @@ export interface Replacements {
   readonly reachesTemporal: boolean;
   readonly random: (() => number | undefined) | undefined;
   readonly uuid: (() => string | undefined) | undefined;
-  /** For code that has kept `Date.now` or `Math.random` since it loaded; `undefined` leaves both real. */
+  /** For code that captured `Date.now` or `Math.random` when it loaded; `undefined` leaves both real. */
   readonly kept: { readonly random: (() => number | undefined) | undefined } | undefined;
-  /** Whether the handler holds proxies by now; `undefined` if it never will. */
+  /** Whether the handler has proxies by now; `undefined` if it never will. */
   readonly hasProxies: (() => boolean) | undefined;
   /** `JSON.stringify` passes by the proxies of a plain state. At feature level 6, its reads affect the digest. */
   readonly stringifiesGuards: boolean;

@@ -1,5 +1,7 @@
 /**
- * One run of a user's handler or hook, under the rules that keep replicas equal (docs/internals/machines.md#guards).
+ * Surrounds one execution of a user's handler or hook with the safeguards that keep replicas equal
+ * (docs/internals/machines.md#guards). It replaces the clock and the random numbers, and gives the handler a
+ * transaction on the state, which is committed only if the handler succeeds.
  * @module
  */
 
@@ -86,7 +88,7 @@ export class HandlerRun {
     });
   }
 
-  /** Whether a run that is not committed changes nothing. */
+  /** Whether an execution that is not committed changes nothing. */
   get isAtomic(): boolean {
     return this.#tables !== undefined || this.#transaction !== undefined || this.#maps !== undefined;
   }

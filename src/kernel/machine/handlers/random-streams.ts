@@ -1,5 +1,6 @@
 /**
- * The random numbers of one machine's handlers (docs/internals/machines.md#random-numbers).
+ * Gives a machine's handlers their random numbers (docs/internals/machines.md#random-numbers). They derive from a
+ * secret seed in the log and from the entry's position, so every replica and every replay gets the same ones.
  * @module
  */
 import type { EntryContext } from "../../protocol/machine.ts";
@@ -8,8 +9,8 @@ import { keyDigest } from "../../util/digests.ts";
 import { SecretRandom } from "../../util/secret-random.ts";
 
 /**
- * Each way to draw has a stream of its own, so that a logger that draws through a kept function on one node alone does
- * not shift the handler's numbers. The texts select the streams, and so are part of the format.
+ * Each way to draw has a stream of its own, so that a logger that draws through a captured function on one node alone
+ * does not shift the handler's numbers. The texts select the streams, and so are part of the format.
  */
 export type Source = "" | " kept" | " uuid" | " ctx";
 
@@ -19,8 +20,8 @@ export interface Stream {
 }
 
 /**
- * An entry can run a machine's code several times, as for a chain of migrations or for many ended sessions. Each run
- * continues the entry's streams, or it would repeat the numbers of the one before.
+ * An entry can run a machine's code several times, as for a chain of migrations or for many ended sessions. Each
+ * execution continues the entry's streams, or it would repeat the numbers of the one before.
  */
 export class SecretStreams {
   readonly #machine: string;

@@ -1,5 +1,6 @@
 /**
- * The rules under which users' handlers run. They depend on the feature level, so that an entry replays as it ran.
+ * Says which safeguards apply to users' handlers at each *feature level*, the version of the whole cluster's behaviour.
+ * A release may add a safeguard only at a new level, so that an old log entry replays exactly as it first ran.
  * @module
  */
 import type { Keeping } from "../../protocol/codec/stored.ts";
@@ -10,15 +11,15 @@ export interface HandlerRules extends Keeping {
   readonly isStrict: boolean;
   /** A changed row that is not stored fails a command however many rows it has read since. */
   readonly watchesEveryRow: boolean;
-  /** The cluster's values also reach `Temporal.Now`, and a library that has kept `Math.random` or `Date.now`. */
+  /** The cluster's values also reach `Temporal.Now`, and a library that has captured `Math.random` or `Date.now`. */
   readonly reachesLibraries: boolean;
   /** A result of `migrate` that lacks a field of `init` fails the migration. */
   readonly needsEveryField: boolean;
   /** A failed command leaves a state unchanged that has its own `snapshot` and consists of `VersionedMap`s. */
   readonly undoesMaps: boolean;
-  /** Such a state may also have fields that hold a number, a string, a boolean or a bigint. */
+  /** Such a state may also have fields that are a number, a string, a boolean or a bigint. */
   readonly undoesScalars: boolean;
-  /** Its fields may hold any primitive. */
+  /** Its fields may be any primitive. */
   readonly undoesPrimitives: boolean;
   /** Random numbers come from the log's secret seed, and so does `crypto.randomUUID()`. */
   readonly usesSeed: boolean;

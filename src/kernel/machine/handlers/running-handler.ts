@@ -1,6 +1,7 @@
 /**
- * What tables and the wrapped globals must know about the handler that is running. Handlers are synchronous, so at most
- * one runs at a time.
+ * Stores, in one global object, the rules and the observers of the handler that is running now. Tables and the wrapped
+ * `Math.random` and `Date.now` look them up here, because a user's code calls those without a context. Handlers are
+ * synchronous, so at most one runs at a time.
  * @module
  */
 import type { Key, Packed } from "../tables/rows.ts";
@@ -26,7 +27,7 @@ export interface RunningHandler {
   keepsHoles: boolean;
   /** The function of an index is running. */
   isIndexing: boolean;
-  /** The cluster's values for the `Math.random` and `Date.now` that a library has kept, if it gets them. */
+  /** The cluster's values for the `Math.random` and `Date.now` that a library has captured, if it gets them. */
   keptGlobals:
     | { readonly date: () => number | undefined; readonly random: (() => number | undefined) | undefined }
     | undefined;

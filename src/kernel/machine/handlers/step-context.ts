@@ -1,6 +1,6 @@
 /**
- * The `ctx` of handlers. Each machine has one such object, which is reused for every log entry. A user's handler gets a
- * copy.
+ * Implements the `ctx` argument of handlers, which gives them the time, random numbers and `notify`. Each machine
+ * reuses one such object for every log entry, to save allocations. A user's handler gets a copy.
  * @module
  */
 

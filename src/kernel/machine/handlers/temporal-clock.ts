@@ -1,5 +1,6 @@
 /**
- * A `Temporal.Now` that reads another clock.
+ * Builds a replacement for `Temporal.Now` that reads the cluster's date, so that a handler gets the same time on every
+ * replica.
  * @module
  */
 

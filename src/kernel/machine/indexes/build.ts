@@ -1,5 +1,6 @@
 /**
- * Builds an index from a table's rows, in steps (docs/internals/machines.md#indexes).
+ * Builds a secondary index from a table's rows (docs/internals/machines.md#indexes). It works in small steps, so that a
+ * node can go on serving while it indexes a large table.
  * @module
  */
 import { SortedRuns } from "../../util/sorted-runs.ts";

@@ -1,13 +1,13 @@
 /**
- * Tells whether a stored index is what its function gives, so that a restore need not build it
- * (docs/internals/machines.md#indexes).
+ * Checks that an index in a snapshot still matches its index function, which the user may have edited since
+ * (docs/internals/machines.md#indexes). Comparing a count and a checksum is much cheaper than building the index again.
  * @module
  */
 import { keyDigest, rowDigest } from "../../util/digests.ts";
 import type { Key, Packed, Rows } from "../tables/rows.ts";
 import { entriesOrFailure, type IndexDefinition } from "./table-index.ts";
 
-/** Sums the entries that the function gives as `Rows` would, so it holds none of them and searches no tree. */
+/** Sums the entries that the function gives as `Rows` would, so it stores none of them and searches no tree. */
 export class IndexCheck {
   readonly #index: IndexDefinition;
   #size = 0;

@@ -1,6 +1,7 @@
 /**
- * The indexes of a coming version, which a node builds before the switch (docs/internals/machines.md). Drafts are not
- * replicated. They only save the switch time, so replicas may differ in them.
+ * Builds the indexes of a machine's next version in the background, so that the upgrade to that version does not pause
+ * the cluster (docs/internals/machines.md#indexes). These *drafts* only save time and are not replicated, so replicas
+ * may differ in them.
  * @module
  */
 import type { IndexCosts } from "../../protocol/costs.ts";

@@ -1,11 +1,14 @@
 /**
- * Gives each function of an index its own copy of a row. A table's indexes ask for the same rows in turn, and copying a
- * decoded row is several times as fast as decoding it again.
+ * Gives each index function its own copy of a row, so that one which modifies its argument cannot affect another. A
+ * table's indexes ask for the same row in turn, so the last rows are cached: copying one is several times as fast as
+ * decoding it again.
  * @module
  */
 import { type Packed, unpack } from "../tables/rows.ts";
 
-/** The last two rows, as a write has an old and a new one. Only short ones, so that a deleted row holds little memory. */
+/**
+ * The last two rows, as a write has an old and a new one. Only short ones, so that a deleted row retains little memory.
+ */
 const recent: { packed: string | undefined; row: object | undefined }[] = [
   { packed: undefined, row: undefined },
   { packed: undefined, row: undefined },
@@ -24,7 +27,7 @@ export function copyOfRow(packed: Packed): unknown {
   return { ...row };
 }
 
-/** Whether the value is an ordinary object whose fields hold no objects. */
+/** Whether the value is an ordinary object whose fields contain no objects. */
 function isFlat(row: unknown): row is object {
   if (typeof row !== "object" || row === null || Object.getPrototypeOf(row) !== Object.prototype) return false;
   for (const name in row) {

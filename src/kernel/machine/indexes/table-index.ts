@@ -1,6 +1,7 @@
 /**
- * One index of a table (docs/internals/machines.md). Its entries are the keys of a hidden table, and depend on nothing
- * but the function and the rows.
+ * Computes the entries that a row has in one secondary index of a table (docs/internals/machines.md#indexes). The
+ * user's index function maps the row to the values to sort by, its *parts*. An entry is those parts plus the row's key,
+ * stored as a key of a hidden table.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * The indexes of one table (docs/internals/machines.md). Every write of a `Table` passes through here.
+ * Updates all secondary indexes of one table on each write, and scans them for `Table.by`
+ * (docs/internals/machines.md#indexes).
  * @module
  */
 
@@ -42,8 +43,8 @@ export class TableIndexes {
   readonly #rows: Rows;
   /**
    * A table of a state has the indexes that its machine declares, and each write updates them. Any other table, such as
-   * a copy or one in `migrate`, may hold rows that those functions were not written for. So it only remembers indexes,
-   * and brings one up to date when it is read.
+   * a copy or one in `migrate`, may contain rows that those functions were not written for. So it only remembers
+   * indexes, and brings one up to date when it is read.
    */
   #mode:
     | { readonly kind: "declared"; readonly indexes: readonly Index[] }

@@ -1,6 +1,7 @@
 /**
- * The snapshot, at feature level 6, of a state that holds an object in several places, or inside itself. The codec
- * knows only trees. So objects are numbered in its order, and each repetition becomes `[number]`, a *link*.
+ * Writes and reads the older snapshot format (feature level 6) for a state that refers to one object from several
+ * places, or from within itself. The value codec knows only trees. So objects are numbered in the order of encoding,
+ * and each repetition is written as `[number]`, a *link*.
  * @module
  */
 import { badMessage } from "../../protocol/codec/bytes.ts";

@@ -1,6 +1,7 @@
 /**
- * What one run has done to an array: how to undo that, and what the commit must check. Neither takes much more memory
- * than the array, however often the run changes each item.
+ * Records what one handler has done to an array of a machine's state, so that the changes can be undone if the handler
+ * fails, and checked if it succeeds. The record never takes much more memory than the array, however often the handler
+ * changes each item.
  * @module
  */
 import { mixed } from "../../util/digests.ts";
@@ -32,7 +33,7 @@ interface Splice {
 }
 
 export class ArrayChanges {
-  /** The array's holes before the run. */
+  /** The array's holes before the handler. */
   readonly holes: number;
   /** The size that a log of all changes would have, in items. */
   cost = 0;
@@ -86,7 +87,7 @@ export class ArrayChanges {
     return digest;
   }
 
-  /** Returns the array as it was before the run, which may be another object. */
+  /** Returns the array as it was before the handler, which may be another object. */
   undone(changed: unknown[]): unknown[] {
     const array = this.#copy ?? changed;
     for (let splice = this.#log; splice !== undefined; splice = splice.previous)

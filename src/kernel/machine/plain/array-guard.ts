@@ -1,9 +1,10 @@
 /**
- * The guard of an array. It changes the state's own array and logs how to undo that, so that `shift` and `splice` move
- * the items as fast as ever.
+ * Implements the *guard* of an array: the proxy handler through which a user's code reads and changes an array of the
+ * state, so that a failed command can be undone. It changes the real array and logs how to undo that, so `shift` and
+ * `splice` are as fast as ever.
  *
- * From feature level 8 an array keeps its holes. Their number is bounded, because one far index would otherwise make
- * each later loop hang every node, also in a replay.
+ * From feature level 8, an array may have empty slots (*holes*). Their number is bounded, because one huge index would
+ * otherwise make each later loop hang every node, also in a replay.
  * @module
  */
 import { MAX_HOLES } from "../../protocol/codec/values.ts";

@@ -1,7 +1,8 @@
 /**
- * The methods of a state's arrays. They run on the guard's base, since each access by index through a proxy makes a
- * string of the index. Each reads and writes the items in the order of the native method, because the digest of the
- * writes depends on that order.
+ * Reimplements the methods of `Array` for the arrays of a machine's state, which handlers see through proxies. The
+ * native methods would be slow, because each access through a proxy turns the index into a string. These work on the
+ * real array behind the proxy. They read and write items in the native order, because the hash of a command's writes
+ * depends on that order.
  * @module
  */
 import { indexesOf, sparseSlice } from "../../util/holes.ts";

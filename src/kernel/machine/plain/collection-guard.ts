@@ -1,9 +1,11 @@
 /**
- * The guard of a `Map` or a `Set`. Lodash and `node:util` ask the engine whether a value is one, and would take a proxy
- * for an empty object. So the handler gets a real collection, the *facade*.
+ * Implements the *guard* of a `Map` or a `Set` in a machine's state: it records a handler's changes, so that a failed
+ * command can be undone. A proxy cannot do this, because Lodash and `node:util` would take it for an empty object. So
+ * the handler gets a real collection with overridden methods, the *facade*.
  *
- * Native code, such as Bun's deep comparison, reads the facade's real entries. From feature level 7 those *mirror* the
- * collection. Before that level they cannot be read, so that native code fails rather than find the facade empty.
+ * Native code, such as Bun's deep comparison, bypasses those methods and reads the facade's own entries. From feature
+ * level 7, these are a copy of the collection's, the *mirror*. At earlier levels, reading them throws, so that native
+ * code does not find the facade empty.
  * @module
  */
 import { isObject } from "./data.ts";
@@ -33,7 +35,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   readonly isMap: boolean = this.base instanceof Map;
   #facade: Collection | undefined;
   #isMirrored: boolean;
-  /** Whether the facade goes when the run ends. */
+  /** Whether the facade goes when the handler returns. */
   #isLent = false;
 
   /** A mirror begins empty. */
@@ -46,7 +48,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     if (this.#facade !== undefined) return this.#facade;
     this.#facade = newFacade(this);
     if (!this.#isMirrored) {
-      // Two facades that held the same object would be equal.
+      // Two facades that contained the same object would be equal.
       const unreadable = new Proxy(REFUSING, REFUSING);
       this.putInFacade(unreadable, unreadable);
     }
@@ -54,10 +56,10 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   }
 
   /**
-   * Feature level 6 gives each run another facade, unless the collection is the state or a field of it. A mirror must
-   * stay, since filling another takes as long as the collection is large.
+   * Feature level 6 gives each transaction another facade, unless the collection is the state or a field of it. A
+   * mirror must stay, since filling another takes as long as the collection is large.
    *
-   * A run adds no facade for good, because a state beyond the quota has no room for them all.
+   * A transaction adds no facade for good, because a state beyond the quota has no room for them all.
    */
   override read(parent: Guard | undefined, key: unknown): object {
     if (!this.#isMirrored && !this.isOpen && parent?.parent !== undefined) {

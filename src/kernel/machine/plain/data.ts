@@ -1,5 +1,6 @@
 /**
- * The kinds of objects that a snapshot can hold, and copies of them.
+ * Classifies and copies the objects that may be part of a machine's state: plain objects, arrays, maps, sets, dates and
+ * bytes. A snapshot can store no other kind.
  * @module
  */
 import { builtInName, isBytes, MAX_HOLES } from "../../protocol/codec/values.ts";
@@ -111,7 +112,7 @@ export interface Copying {
 /** Objects below this level are filled later, so that a long chain cannot overflow the stack. */
 const MAX_RECURSION = 512;
 
-/** An object that the value holds twice is copied once, and what is not plain data is kept. */
+/** An object that the value contains twice is copied once, and what is not plain data is kept. */
 export function deepCopy<Value>(root: Value, how: Copying = {}): Value {
   const { sourceOf, kindOf: kindFor = kindOf, shellOf: shellFor = exactShellOf, asTree = false, keepsHoles } = how;
   const copies = new Map<object, object>();

@@ -1,6 +1,7 @@
 /**
- * The entries of an object, a `Map` or a `Set` as a handler has changed them. The changes wait here until the commit,
- * because a deleted entry cannot be put back in its old position without rebuilding its container.
+ * Buffers a handler's changes to one object, `Map` or `Set` of the state, and applies them only when the command
+ * succeeds. Changing the container in place and undoing that would not work, because a deleted entry cannot be put back
+ * in its old position.
  * @module
  */
 import { keyDigest, mixed } from "../../util/digests.ts";

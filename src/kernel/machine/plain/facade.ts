@@ -1,5 +1,7 @@
 /**
- * What a handler gets for a `Map` or a `Set` of the state: a real collection, whose own properties hide its methods.
+ * Builds the *facade* that a handler gets in place of a `Map` or a `Set` of the state. It is a real collection, so that
+ * libraries recognise it. Its own properties override the methods, and pass each call to the collection's *guard*,
+ * which records the changes so that a failed command can be undone.
  * @module
  */
 import { unlessThrown } from "../../util/unless-thrown.ts";
@@ -32,7 +34,7 @@ class Link implements GuardLink {
   }
 }
 
-/** The facade is frozen, so that it carries nothing from one run to the next. */
+/** The facade is frozen, so that it carries nothing from one handler to the next. */
 export function newFacade(guard: Contents): Collection {
   const facade = guard.isMap ? new Map() : new Set();
   for (const [key, field] of guard.isMap ? MAP_MEMBERS : SET_MEMBERS) Object.defineProperty(facade, key, field);

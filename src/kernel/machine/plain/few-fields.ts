@@ -1,6 +1,7 @@
 /**
- * The changes to a few fields of an object, which wait like `Entries`. A command may change every record of a state, and
- * the maps of `Entries` would take several times the memory of a small record.
+ * Buffers a handler's changes to a few fields of one object of the state, until the command succeeds. It is a compact
+ * alternative to `Entries`, whose maps would take several times the memory of a small record. That matters because one
+ * command may change every record.
  * @module
  */
 import { type Fields, setField } from "./data.ts";

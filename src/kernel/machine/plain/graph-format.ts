@@ -1,6 +1,7 @@
 /**
- * The snapshot of a plain state from feature level 7 (docs/internals/disk-format.md#plain-states). It has no limit of
- * depth, and is loaded in slices.
+ * Writes the snapshot of a *plain state*, which is one without tables (docs/internals/disk-format.md#plain-states).
+ * This format, used from feature level 7, allows shared objects, cycles and any depth. It comes in slices, so that
+ * loading it does not block the event loop.
  * @module
  */
 import { Writer } from "../../protocol/codec/bytes.ts";
@@ -27,7 +28,7 @@ export const SET = 0xdc;
 export const LINK = 0xdd;
 export const ARRAY_WITH_HOLES = 0xde;
 
-/** The state must not change until the last slice has been taken. @throws if it holds what is not plain data */
+/** The state must not change until the last slice has been taken. @throws if it contains what is not plain data */
 export function* slicesOf(root: object): Generator<Uint8Array, undefined> {
   const slice = new Writer();
   for (const walk = new Walk(root); walk.step();) {

@@ -1,5 +1,7 @@
 /**
- * Loads a snapshot of `graph-format.ts`. Each slice becomes guards at once, so no step takes longer than its slice.
+ * Restores a machine's state from a snapshot that `graph-format.ts` has written. Each object gets its *guard*, the
+ * wrapper that tracks handlers' changes, as soon as it is read. So no long pass over the whole state is needed at the
+ * end.
  * @module
  */
 import { badMessage } from "../../protocol/codec/bytes.ts";

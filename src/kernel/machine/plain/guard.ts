@@ -1,10 +1,11 @@
 /**
- * A plain state is a graph of *guards*, one for each of its objects (docs/internals/machines.md#guards). A guard is
- * made when its object is stored, and holds only its latest proxy, so reading allocates nothing that is not counted.
+ * Lets handlers change a state of ordinary objects in place, and still leaves it unchanged if they throw
+ * (docs/internals/machines.md#guards). Each object of such a *plain state* is wrapped in a *guard*, which gives the
+ * handler a proxy and records its changes. This file has the base class of all guards.
  *
- * Guards that were made as a handler reads would have to last until it returns, so one loop over a large state would
- * exhaust the heap. A command may also change every object of a state that fills the quota, so the changes that wait in
- * a guard must stay small.
+ * A guard is made when its object is stored, so that the quota counts it. Guards that were made on each read would last
+ * until the handler returns, and one loop over a large state would exhaust the heap. A command may also change every
+ * object, so a guard's record of changes must stay small.
  *
  * A library such as Immer would not do. It copies every container on the path to a change, so its cost grows with the
  * state.
@@ -25,15 +26,15 @@ export interface GuardLink {
 
 /** What guards need of the running handler's transaction. */
 export interface Run {
-  /** Whether the rules of feature level 7 hold. */
+  /** Whether the rules of feature level 7 apply. */
   readonly isExact: boolean;
   /** Whether an array keeps its holes, as from feature level 8. */
   readonly keepsHoles: boolean;
-  /** The guard of a value that this run has read, and any other value as it is. */
+  /** The guard of a value that this transaction has read, and any other value as it is. */
   unwrap(value: unknown): unknown;
-  /** Has the guard released when the run ends. */
+  /** Has the guard released when the transaction ends. */
   hold(guard: Guard): void;
-  /** Like `hold`, for a date or bytes, whose changes only a comparison finds. */
+  /** Like `track`, for a date or bytes, whose changes only a comparison finds. */
   watch(leaf: Guard): void;
   /** Called before the first change of a container. */
   changing(guard: Guard): void;
@@ -47,13 +48,13 @@ export interface Run {
   end(): void;
 }
 
-/** What one run has done to a guard. */
+/** What one transaction has done to a guard. */
 export class Draft<Changes> {
   place: number | undefined;
   changes: Changes | undefined;
   /** The target of a proxy that the handler has frozen or sealed. */
   fixedTarget: object | undefined;
-  /** The keys under which a mirror holds the run's copy of bytes. */
+  /** The keys under which a mirror has the transaction's copy of bytes. */
   copiedKeys: Set<unknown> | undefined;
 }
 
@@ -66,7 +67,7 @@ let run: Run | undefined;
 let runNumber = NO_RUN;
 let lastRunNumber = 0;
 
-/** A listener of a handler's fault may ask for the gauges, so the last run may not have ended yet. */
+/** A listener of a handler's fault may ask for the gauges, so the last transaction may not have ended yet. */
 export function beginRun(begun: Run): void {
   run?.end();
   run = begun;
@@ -88,9 +89,12 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   /** Where a handler last read this object. */
   parent: Guard | undefined;
   key: unknown;
-  /** The number of the run that last read this object. */
+  /** The number of the transaction that last read this object. */
   readIn = 0;
-  /** False only if a single place has ever held this object. Replicas may differ in it, so no result depends on it. */
+  /**
+   * False only if a single place has ever referred to this object. Replicas may differ in it, so no result depends on
+   * it.
+   */
   isShared = false;
   draft: Draft<Changes> | undefined;
 
@@ -110,7 +114,9 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   /** What the facade of a collection holds for this object. It stays true for as long as the guard lives. */
   abstract newTwin(): object;
 
-  /** Checks the run's changes, and returns their digest, or `undefined` if there are none. @throws like `adopt` */
+  /**
+   * Checks the transaction's changes, and returns their digest, or `undefined` if there are none. @throws like `adopt`
+   */
   abstract prepare(): number | undefined;
 
   /** Makes the changes that `prepare` has checked. It cannot fail. */
@@ -123,7 +129,9 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return this.base;
   }
 
-  /** Whether the running handler has read this object, and has not just kept it from an earlier run. */
+  /**
+   * Whether the running handler has read this object, and has not just kept a reference from an earlier transaction.
+   */
   get isOpen(): boolean {
     return this.readIn === runNumber;
   }
@@ -150,7 +158,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return this.shown;
   }
 
-  /** Called when a run first reads this object. */
+  /** Called when a transaction first reads this object. */
   protected open(): void {
     if (this.isShared) run!.hold(this);
   }
@@ -167,7 +175,10 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return draft;
   }
 
-  /** A digest of the path to this object. The first call in a run fixes it, so that later reads do not affect it. */
+  /**
+   * A digest of the path to this object. The first call in a transaction fixes it, so that later reads do not affect
+   * it.
+   */
   fixPlace(): number {
     const known = this.draft?.place;
     if (known !== undefined) return known;
@@ -187,10 +198,10 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   /** The running handler has taken its copy of the bytes that this object holds under `key`. */
   showsCopy(_bytes: Guard, _key: unknown): void {}
 
-  /** Takes back what a run that is not committed has done outside its draft. */
+  /** Takes back what a transaction that is not committed has done outside its draft. */
   undo(): void {}
 
-  /** Forgets the run. It may be called more than once. */
+  /** Forgets the transaction. It may be called more than once. */
   release(): void {
     this.draft = undefined;
     // The place of the last read may leave the state while another place holds the object.

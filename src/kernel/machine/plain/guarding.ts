@@ -1,5 +1,6 @@
 /**
- * Makes guards of plain data, and walks them.
+ * Wraps each object of a machine's state in a *guard*, which tracks handlers' changes so that a failed command can be
+ * undone. It also walks the resulting graph, for snapshots and measurements.
  * @module
  */
 import { stepName } from "../../protocol/codec/values.ts";
@@ -32,8 +33,8 @@ function guardOfKind(base: object, kind: Kind, isMirrored: boolean): Guard {
 }
 
 /**
- * Turns data that nothing else holds into guards, in place, so that the heap never has two copies of it. An instance of
- * a class, which only `migrate` or a command before feature level 6 can store, gets no guard.
+ * Turns data that nothing else refers to into guards, in place, so that the heap never has two copies of it. An
+ * instance of a class, which only `migrate` or a command before feature level 6 can store, gets no guard.
  */
 export function guarded(root: object, shape: "tree" | "graph", keepsHoles: boolean = false): object {
   const known = shape === "graph" ? new Map<object, Guard>() : undefined;

@@ -1,6 +1,7 @@
 /**
- * The guard of a date or of bytes. A handler gets a real copy, because native functions such as `TextDecoder` refuse a
- * proxy, and the commit compares the copy with the base.
+ * Tracks a handler's changes to a `Date` or a byte array in the state, so that a failed command can be undone. Native
+ * functions such as `TextDecoder` refuse a proxy. So the handler gets a real copy, which is compared with the stored
+ * value when the command commits.
  * @module
  */
 import { crc32 } from "../../util/crc32.ts";
@@ -15,10 +16,10 @@ const LONG_BYTES = 256;
 
 /** The base of a date is its time. */
 export class LeafGuard extends Guard<number | Uint8Array> {
-  /** A date serves all runs. Bytes may be long, so their copy lasts for one run. */
+  /** A date serves all transactions. Bytes may be long, so their copy lasts for only one. */
   #copy: Leaf | undefined;
 
-  /** Nothing else may hold the leaf. */
+  /** Nothing else may refer to the leaf. */
   constructor(leaf: Leaf) {
     super(leaf instanceof Uint8Array ? leaf : leaf.getTime());
     if (!(leaf instanceof Uint8Array)) this.#copy = leaf;
@@ -78,7 +79,7 @@ function timeOf(date: Date): number {
   return Date.prototype.getTime.call(date);
 }
 
-/** A date that a handler has frozen, or given a field, would carry that into the next run. */
+/** A date that a handler has frozen, or given a field, would carry that into the next transaction. */
 function isAsNew(date: Date): boolean {
   for (const _ in date) return false;
   return Object.isExtensible(date);

@@ -1,6 +1,7 @@
 /**
- * A list of 32-bit numbers that takes little of the heap at any length. A run may hold one for each array of the state,
- * or one with a number for each item.
+ * Implements a list of 32-bit numbers that takes little heap at any length, to record which indexes of an array a
+ * handler has written. One command may need a short list for each array of the state, or one list with millions of
+ * numbers.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * The guard of a plain object.
+ * Implements the *guard* of a plain object: the proxy handler through which a user's code reads and changes one object
+ * of the state. Changes are buffered, and reach the object only if the command succeeds.
  * @module
  */
 import { type Fields, notPlain, setField } from "./data.ts";

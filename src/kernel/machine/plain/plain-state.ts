@@ -1,5 +1,7 @@
 /**
- * A state without tables, from feature level 6.
+ * Represents a machine's *plain state*: one made of ordinary objects, without tables. Each object is wrapped in a
+ * *guard*, which tracks handlers' changes so that a failed command can be undone. This class has the root guard, and
+ * measures the state's memory.
  * @module
  */
 import type { Keeping } from "../../protocol/codec/stored.ts";
@@ -14,8 +16,9 @@ import { Guard } from "./guard.ts";
 import { dataOf, forEachContainer, hasHoles, Walk } from "./guarding.ts";
 
 /**
- * What guards add to the figures of `measureLeaf`, on a 64-bit V8. These include what a run holds for each object that
- * it reads, so reading cannot take a state beyond its quota. A run's copy of long bytes lies outside the heap.
+ * What guards add to the figures of `measureLeaf`, on a 64-bit V8. These include what a transaction retains for each
+ * object that it reads, so reading cannot take a state beyond its quota. A transaction's copy of long bytes lies
+ * outside the heap.
  */
 export const GUARD_BYTES: Overhead = { object: 160, largeObject: 700 };
 /** An entry of a mirror, and the twin of an object in it. */
@@ -28,9 +31,9 @@ const MAX_HOLES_PER_ITEM = 10;
 export class PlainState {
   /** A guard, unless the state is an instance of a class. */
   readonly root: object;
-  /** Whether the rules of feature level 7 hold. */
+  /** Whether the rules of feature level 7 apply. */
   readonly isExact: boolean;
-  /** Whether those of feature level 8 hold too. */
+  /** Whether those of feature level 8 apply too. */
   readonly keepsHoles: boolean;
   #lacksMirrors: boolean;
   /** The result of the last whole measurement. */
@@ -49,14 +52,16 @@ export class PlainState {
     return new PlainState(this.root, rules, this.isExact && !this.#lacksMirrors);
   }
 
-  /** Call this before the first run. An upgrade may fail until then, and leave the guards to the earlier rules. */
+  /**
+   * Call this before the first transaction. An upgrade may fail until then, and leave the guards to the earlier rules.
+   */
   takeEffect(): void {
     if (!this.#lacksMirrors) return;
     this.#lacksMirrors = false;
     forEachContainer(this.root, (guard) => guard instanceof CollectionGuard && guard.mirror());
   }
 
-  /** The state for reading outside a run. */
+  /** The state for reading outside a transaction. */
   view(): object {
     return this.root instanceof Guard ? this.root.shown : this.root;
   }

@@ -1,5 +1,7 @@
 /**
- * What the guards of objects and arrays share. Such a guard is also the handler of its proxy.
+ * Defines the base class of the *guards* of objects and arrays. A guard wraps one object of a machine's state, and
+ * tracks changes so that a failed command can be undone. A user's code sees the object through a `Proxy`, whose traps
+ * the guard implements.
  * @module
  */
 import { isObject, notPlain } from "./data.ts";
@@ -31,7 +33,7 @@ function asGuards(value: unknown): unknown {
 /**
  * The proxy's target is empty, unless the handler freezes or seals the proxy, as Immer does. The engine then compares
  * each answer with the target, which therefore gets the same fields and decides which changes are allowed. A target
- * cannot be thawed, so the guard drops that proxy when the run ends.
+ * cannot be thawed, so the guard drops that proxy when the transaction ends.
  */
 export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Base, Changes> {
   #proxy: object | undefined;
@@ -46,7 +48,7 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
     return (this.#proxy ??= newProxy(this));
   }
 
-  /** Each run gets another proxy. A memoized selector would take the same one for the same content. */
+  /** Each transaction gets another proxy. A memoized selector would take the same one for the same content. */
   protected override open(): void {
     this.#proxy = undefined;
     super.open();

@@ -1,5 +1,6 @@
 /**
- * The loops over a sparse array of the state. They visit the same items as the native methods, but jump over the gaps.
+ * Implements `forEach`, `map` and the other loops for a sparse array in a machine's state. They visit the same items as
+ * the native methods, but jump over the gaps, so that an array with a huge index does not block the node.
  * @module
  */
 import { indexesOf, lengthen } from "../../util/holes.ts";

@@ -1,6 +1,7 @@
 /**
- * One run of a handler on a state without tables (docs/internals/machines.md#guards). The state changes only if
- * `commit` succeeds, and never holds an object that the handler has made.
+ * Makes one execution of a handler atomic, for a state of ordinary objects (docs/internals/machines.md#guards). Each
+ * object has a *guard*, which records the handler's changes, and the transaction commits or undoes them all. Objects
+ * that the handler stores are copied, so it cannot change them afterwards.
  * @module
  */
 import { lossOf } from "../../protocol/codec/stored.ts";
@@ -29,7 +30,7 @@ export class Transaction implements Run {
   readonly #leaves: Guard[] = [];
   /** The first of those leaves, by the copies that the handler has. It grows only when a leaf is looked up. */
   #leavesByCopy: Map<object, Guard> | undefined;
-  /** The guards for the objects that the handler has made and stored. They hold copies, as it may keep its objects. */
+  /** The guards for the objects that the handler has made and stored. They wrap copies, as it may keep its objects. */
   #adopted: Map<object, Guard> | undefined;
   /** Fills the copies that lie too deep for recursion. */
   #postponed: (() => void)[] | undefined;
@@ -56,7 +57,7 @@ export class Transaction implements Run {
     this.#changed.push(guard);
   }
 
-  /** A proxy that was kept from an earlier run counts as an object of the handler. */
+  /** A proxy that was kept from an earlier transaction counts as an object of the handler. */
   unwrap(value: unknown): unknown {
     const guard = guardBehind(value) ?? (this.#leaves.length > 0 ? this.#leafBehind(value) : undefined);
     return guard?.isOpen ? guard : value;

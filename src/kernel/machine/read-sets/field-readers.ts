@@ -1,6 +1,7 @@
 /**
- * The live queries that have read a state's fields besides its tables. The fields count as a table whose keys are
- * their names, so that a counter which every command raises concerns only the queries that read it.
+ * Tracks which live queries have read which of a state's fields other than its tables, so that a write executes only
+ * the affected queries again. A counter that every command raises then concerns only the queries that read it. The
+ * fields are treated as one more table, whose keys are their names.
  * @module
  */
 import { decodeStored, encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";

@@ -1,6 +1,7 @@
 /**
- * Finds the ranges of keys that contain a key. They are in a treap, ordered by their lower ends, whose nodes know the
- * highest end below them.
+ * Implements an interval tree that finds the key ranges which contain a given key. A write uses it to find the live
+ * queries that have scanned its key. It is a treap, ordered by the ranges' lower ends, and each node knows the highest
+ * end below it.
  * @module
  */
 import { mixed } from "../../util/digests.ts";

@@ -1,6 +1,8 @@
 /**
- * The read sets of one machine's live queries (docs/internals/machines.md#live-queries), which only a primary has, and
- * of its deadline hooks. Nothing here reaches a reply, the log or a snapshot.
+ * Records the *read set* of each live query on one machine: the keys, ranges and fields that it has read
+ * (docs/internals/machines.md#live-queries). The primary executes a query again only after a write to its read set. The
+ * results of the machine's deadline hooks are cached in the same way. Read sets are local to the node, and never reach
+ * a reply, the log or a snapshot.
  * @module
  */
 import type { ReadExtent, ReadIndex } from "../../protocol/machine.ts";

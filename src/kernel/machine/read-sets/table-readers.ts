@@ -1,7 +1,7 @@
 /**
- * The live queries that have read one table or index, by what they have read (docs/internals/machines.md#live-queries).
- * A write that overlaps a read reports the query and removes that read. So the writes between two runs of a query cost
- * no more than its reads, however many they are.
+ * Tracks which live queries have read which keys and ranges of one table or index
+ * (docs/internals/machines.md#live-queries). A write that overlaps a read marks the query as stale, and removes that
+ * read. So however many writes come before the query is executed again, they cost no more than its reads.
  * @module
  */
 
@@ -9,7 +9,7 @@ import { compareKeys, type Key, type KeyPart, kindOfKey } from "../tables/keys.t
 import type { Rows, RowsWatcher } from "../tables/rows.ts";
 import { type KeyRange, KeyRanges, type RangeNode } from "./key-ranges.ts";
 
-/** One thing that a run has read. A `key` is in `low`, and is no array. */
+/** One thing that a query has read. A `key` is in `low`, and is no array. */
 export interface Read<Query> extends KeyRange {
   readonly table: TableReaders<Query>;
   readonly kind: "key" | "range" | "size" | "shape" | "all";
@@ -28,9 +28,9 @@ export interface ReadersOwner<Query> {
   readonly stale: Set<Query>;
 }
 
-/** A run that has made so many reads counts as reading all of each table that it goes on to read. */
+/** A query that has made so many reads counts as reading all of each table that it goes on to read. */
 const MAX_READS = 1024;
-/** A run whose bound has yet another shape, or a longer one, counts as reading all of the table. */
+/** A query whose bound has yet another shape, or a longer one, counts as reading all of the table. */
 const MAX_SHAPES = 64;
 const MAX_SHAPE_LENGTH = 64;
 
@@ -67,7 +67,7 @@ export class TableReaders<Query> implements RowsWatcher {
   usedBound(shape: string): void {
     const { recording } = this.#owner;
     if (recording === undefined) return;
-    // A bound is checked even if its scan never begins, and so may be the run's only read of this table.
+    // A bound is checked even if its scan never begins, and so may be the query's only read of this table.
     if (recording !== this.#shapeIn) this.#record("shape", undefined, undefined);
     this.#shapeIn = recording;
     if (this.#boundShapes.has(shape)) return;

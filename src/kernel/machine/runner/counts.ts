@@ -1,5 +1,6 @@
 /**
- * The counts of one machine's commands and queries on this node.
+ * Counts how often each command and query of one machine has run on this node, how long it took, and how often it
+ * failed. `status` reports these figures.
  * @module
  */
 import { isOkReply } from "../../protocol/calls.ts";

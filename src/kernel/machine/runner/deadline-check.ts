@@ -1,5 +1,7 @@
 /**
- * Notices a deadline that will never come because it is a date. It changes no result.
+ * Warns when a machine's `deadline` hook returns a date, or no number at all. That hook counts in the cluster's own
+ * clock (`ctx.now`), so such a deadline would never come, and `tick` would silently not be called. The check changes no
+ * result.
  * @module
  */
 import type { DeadlineHook } from "./deadlines.ts";

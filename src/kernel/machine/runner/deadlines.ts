@@ -1,6 +1,6 @@
 /**
- * Calls one machine's `deadline` and `calendarDeadline`. A node asks for them around every command, so with tables each
- * result is kept until something that the hook has read is written.
+ * Calls a machine's hooks `deadline` and `calendarDeadline`, which say when its next `tick` is due. A node asks around
+ * every command. So for a state with tables, the result is cached until something that the hook has read is written.
  * @module
  */
 import type { EntryContext } from "../../protocol/machine.ts";

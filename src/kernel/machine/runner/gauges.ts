@@ -1,5 +1,6 @@
 /**
- * The figures of one machine: its gauges, and the size of its state.
+ * Collects one machine's figures for `status` and the quota: the gauges that its definition declares, and the measured
+ * size of its state.
  * @module
  */
 import type { Gauge } from "../../protocol/machine.ts";
@@ -24,7 +25,7 @@ export function gaugesOf(machine: MachineInstance, now: number, calendarOffset: 
   return fields === undefined ? own : [...own, { ...fields, name: `${machine.name}.${fields.name}` }];
 }
 
-/** Measures the values that a snapshot would hold. @throws whatever the machine's `snapshot` throws */
+/** Measures the values that a snapshot would contain. @throws whatever the machine's `snapshot` throws */
 export function* measureState(machine: MachineInstance): Generator<Measured, undefined, undefined> {
   const { parts, state } = machine;
   if (state instanceof PlainState) return yield* state.measure(machine.maxStateBytes);

@@ -1,6 +1,6 @@
 /**
- * Tracks the hooks of one machine that are throwing. No client sees these errors, so `status` reports them. This is
- * local to the process, and execution never consults it.
+ * Tracks which hooks of one machine, such as `tick`, are currently throwing. No client sees these errors, so `status`
+ * reports them. The record is local to this node, and never affects how an entry is executed.
  * @module
  */
 import { SEE_THE_LOG } from "../../protocol/advice.ts";

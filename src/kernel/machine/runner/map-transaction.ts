@@ -1,5 +1,6 @@
 /**
- * Undoes a failed step of a machine that has its own `snapshot`, if its state consists of `VersionedMap`s and primitives.
+ * Undoes the changes of a handler that throws, in a machine that defines its own `snapshot`. The kernel does not
+ * otherwise manage such a state, so this works only if the state consists of `VersionedMap`s and primitive values.
  * @module
  */
 import { isBareMap, Recording } from "../../util/versioned-map.ts";

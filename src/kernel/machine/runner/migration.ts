@@ -1,5 +1,6 @@
 /**
- * Builds the state with which a machine enters an upgrade's new version, and tries that in advance.
+ * Builds a machine's state for a new version during an upgrade, with `migrate`, or with `init` for a new machine. It
+ * also rehearses that on a copy beforehand (a *dry run*), so that a node agrees only to an upgrade that works.
  * @module
  */
 import type { EntryContext } from "../../protocol/machine.ts";

@@ -1,6 +1,7 @@
 /**
- * The wait of a tick that has met a full queue. It is local to the process. The primary appends its ticks by it, and
- * execution never consults it.
+ * Postpones a machine's next `tick` after a tick has found a job queue full, because repeating it at once would only
+ * fill the log. The wait is local to this node: it affects when a primary appends a tick entry, and never how an entry
+ * is executed.
  * @module
  */
 import type { Viewstamp } from "../../protocol/view.ts";

@@ -1,7 +1,7 @@
 /**
- * Refuses a bound or a cursor that cannot be meant for a table's keys, such as `"2"` for `2`. Parts of different types
- * have an order, so a scan would take it and give other rows. Keys that are not arrays need none of this: `Rows` checks
- * their type.
+ * Refuses a scan whose bound or cursor has the wrong type for a table's keys, such as `["user", "2"]` for `["user",
+ * 2]`. Values of different types have an order too, so the scan would otherwise silently return the wrong rows. Only
+ * array keys need this, because `Rows` checks the type of the others.
  * @module
  */
 import { type Key, type KeyPart, shapeOf } from "./keys.ts";

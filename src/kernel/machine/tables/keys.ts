@@ -1,5 +1,6 @@
 /**
- * The keys of tables and of their indexes: which values are keys, their order, and their size.
+ * Defines the keys of tables and their indexes: which values are valid keys, how they are ordered, and how much memory
+ * they take.
  * @module
  */
 import { decodeValue, encodeShortLived } from "../../protocol/codec/values.ts";

@@ -1,5 +1,6 @@
 /**
- * `pageOf`, with which a query serves a paged store.
+ * Provides `pageOf`, with which a query returns a long list one page at a time. A client reads such a query with
+ * `pagedStore`, which updates its pages live.
  * @module
  */
 import { MachineError } from "../../protocol/errors.ts";

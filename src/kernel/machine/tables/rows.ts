@@ -1,6 +1,6 @@
 /**
- * The storage behind a `Table` or an index: encoded rows in the order of their keys, with their size and an undo log.
- * A handler reads it through `size`, `get`, `scan`, `snapshot` and `fork`, and changes it through `write` and `clear`.
+ * Stores the contents of a `Table` or of an index: encoded rows in the order of their keys. It also counts their
+ * memory, and has an undo log, so that a failed command leaves no change.
  * @module
  */
 import { MAX_PACKED_STRING, type Packed, packBytes, unpackValue } from "../../protocol/codec/packed.ts";

@@ -1,6 +1,7 @@
 /**
- * A state that has tables among its fields (docs/internals/disk-format.md#tables). Each handler gets its own object,
- * with the tables and a copy of the other fields. What it does to that object counts only if it is committed.
+ * Represents a machine's state that has `Table`s among its fields, and writes its snapshot
+ * (docs/internals/disk-format.md#tables). Each handler gets its own state object, with the tables and a copy of the
+ * other fields. Its changes take effect only if it succeeds.
  * @module
  */
 import { Writer } from "../../protocol/codec/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * `Table`, the sorted map in which a user's machine keeps its records.
+ * Provides `Table`, the sorted map in which a user's machine stores its records.
  * @module
  */
 import { encodeStored } from "../../protocol/codec/stored.ts";
