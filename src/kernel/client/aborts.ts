@@ -1,6 +1,6 @@
 /**
- * Waiting with abort signals. Many calls may share one signal, and Node warns of a leak beyond ten listeners, so this
- * module adds one listener to each signal and keeps the callbacks itself.
+ * Provides helpers for waits that an `AbortSignal` can end. Many calls may share one signal, and Node warns of a leak
+ * beyond ten listeners. So this module adds one listener to each signal, and has its own list of callbacks.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

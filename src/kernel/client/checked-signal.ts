@@ -1,6 +1,7 @@
 /**
- * Abort signals that are correct whenever they are read. After a process was suspended or blocked, the timer that would
- * abort a signal has not run yet, so reading the signal checks the clock first.
+ * Provides abort signals that check the clock whenever they are read, such as the signal that says a lock is lost.
+ * After the process was suspended or blocked, the timer that should abort the signal has not fired yet. A plain signal
+ * would then tell the program that it still holds the lock.
  * @module
  */
 import { unlessThrown } from "../util/unless-thrown.ts";

@@ -1,5 +1,6 @@
 /**
- * The end of a client: asks the cluster to end the session, and then closes the connections, all within a time limit.
+ * Closes a client within a time limit. It asks the cluster to end the client's session, so that its locks are freed at
+ * once, and then closes the connections.
  * @module
  */
 import type { Declined, RefusalCode, ServerMessage } from "../protocol/client-messages.ts";

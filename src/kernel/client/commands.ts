@@ -1,5 +1,6 @@
 /**
- * Lets `job.call` send the command of a typed client inside another call.
+ * Tags each method of a typed client with the machine and the command that it calls. A user can then pass the method
+ * itself to another function, such as `job.call`, which sends that command as a part of its own log entry.
  * @module
  */
 import type { Signature } from "../machine/definitions/signature.ts";

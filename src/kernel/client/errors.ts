@@ -1,5 +1,6 @@
 /**
- * The errors with which calls reject. A timeout names the cause that the client saw last.
+ * Builds the errors with which a client's calls reject. A timeout names its most likely cause, such as an unreachable
+ * node, from what the client has seen of the cluster.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * Handlers that a user adds and removes at any time.
+ * Implements a list of a user's event callbacks, which may be added and removed at any time. One that throws disturbs
+ * neither the others nor the client.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

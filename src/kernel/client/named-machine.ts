@@ -1,5 +1,6 @@
 /**
- * A machine of which a client has only the type, so that no handler or schema enters its bundle.
+ * Lets a client call a machine by its name and its TypeScript type, without importing its definition. The machine's
+ * handlers and schemas then stay out of a browser's bundle.
  * @module
  */
 

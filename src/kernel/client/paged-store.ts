@@ -1,6 +1,7 @@
 /**
- * A long list as one store. Each page is a store of its own, and all but the last have fixed ends. Live stores show one
- * position of the log, so together the pages have every entry once.
+ * Provides `pagedStore`, which shows the beginning of a long list in a UI, updates it live, and loads more on request.
+ * Each page is a live query of its own, and all but the last have fixed bounds. All pages show the same position of the
+ * log, so together they contain every entry exactly once.
  * @module
  */
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";

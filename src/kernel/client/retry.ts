@@ -1,5 +1,5 @@
 /**
- * Which errors are worth a retry, and how long a background loop waits before it.
+ * Says which errors are worth a retry, and how long a background loop, such as a watch, waits before it tries again.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,5 +1,6 @@
 /**
- * Structural sharing, so that a view renders only what has changed.
+ * Makes a live query's new result reuse the unchanged objects of the previous one (*structural sharing*). UI frameworks
+ * compare by identity, so they then render only what has changed.
  * @module
  */
 import { encodeValue } from "../protocol/codec/values.ts";

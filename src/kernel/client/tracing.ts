@@ -1,5 +1,6 @@
 /**
- * The hook through which `viewstamp/otel` observes the calls of every client of the process.
+ * Defines the global hook through which `viewstamp/otel` traces the calls of every client in the process. The client
+ * itself therefore needs no dependency on OpenTelemetry.
  * @module
  */
 

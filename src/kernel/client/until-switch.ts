@@ -1,6 +1,7 @@
 /**
- * Repeats a call of an edited definition that the old code cannot execute. Each try is a call of its own, so the
- * client's later commands go ahead meanwhile.
+ * Retries a call during a rolling deploy, until the cluster has switched to the machine version that the call needs.
+ * The old code refuses such a call with `WrongMachine`. Each try is a call of its own, so the client's later commands
+ * do not wait for it.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,6 +1,6 @@
 /**
- * The format of a snapshot of all machines: a head chunk, each machine's stream of values, and an end chunk. A value
- * may span several chunks.
+ * Writes and reads the part of a snapshot that has the states of all machines. It consists of a head chunk, each
+ * machine's stream of values, and an end chunk. A value may span several chunks.
  *
  * - head: `0`, then the encoded value `[format, [[name, version], …]]`
  * - part: `1`, the machine's index in the head (varuint), then bytes of its stream

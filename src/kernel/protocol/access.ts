@@ -1,6 +1,7 @@
 /**
- * What a call touches. Nodes check it against the caller's rights and the quota before they append a request. Execution
- * never consults it, so replicas with different settings still compute the same results.
+ * Describes what a call touches: the names that it reads or writes, and whether it can make the state larger. A node
+ * checks this against the caller's rights and the memory quota before it appends the call. Execution never depends on
+ * it, so replicas with different settings still compute the same results.
  * @module
  */
 
@@ -68,7 +69,7 @@ export interface CallAccess {
 
 /** The versions that this node holds back, and to which the cluster therefore cannot switch. */
 export interface HeldVersions {
-  /** The machine's last version that is not held, or `Infinity`. `undefined` on a node that is not a member. */
+  /** The machine's last version that is not on hold, or `Infinity`. `undefined` on a node that is not a member. */
   limitOf(machine: string): number | undefined;
   /** Puts off the machine's switch, though not the rise of `limitOf`, until the returned function is called. */
   prolong(machine: string): () => void;

@@ -1,5 +1,6 @@
 /**
- * What a message says before it advises giving up a data directory. A node cannot know whether it has the only copy.
+ * Has the sentences of advice that several error messages share. Most warn an operator before giving up a data
+ * directory, because a node cannot know whether it has the only copy of the data.
  * @module
  */
 

@@ -1,6 +1,7 @@
 /**
- * Who may make a call, as far as that does not depend on the state (docs/internals/messages.md#who-may-call). A node
- * decides this before the call reaches the log.
+ * Decides whether a caller belongs to the audience that a call's `allow` option names: anyone, a signed-in user, or
+ * only the server (docs/internals/messages.md#who-may-call). This does not depend on the state, so a node decides it
+ * before the call reaches the log.
  * @module
  */
 

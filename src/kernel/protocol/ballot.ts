@@ -1,5 +1,5 @@
 /**
- * Ballots, which order the proposals of one Paxos instance.
+ * Defines ballots, which order the proposals of one Paxos instance.
  * @module
  */
 import { compareIds, type NodeId, type View } from "./view.ts";

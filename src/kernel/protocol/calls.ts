@@ -1,6 +1,6 @@
 /**
- * The bodies of commands, queries, replies and notifications. Only clients and machines decode them; the replication
- * layer treats them as bytes.
+ * Encodes and decodes the bodies of commands, queries, replies and notices. Only clients and machines do so. The
+ * replication layer treats these bodies as opaque bytes.
  * @module
  */
 import { badMessage, Reader } from "./codec/bytes.ts";

@@ -1,6 +1,7 @@
 /**
- * What the calls and indexes of users' machines cost a node (docs/reference/metrics.md#your-machines). The figures are
- * not replicated. Every name in them comes from a definition, so their number is bounded.
+ * Defines the figures that a node reports about users' machines: what each command, query and index has cost it
+ * (docs/reference/metrics.md#your-machines). The figures are not replicated. Every name in them comes from a machine's
+ * definition, so their number is bounded.
  * @module
  */
 
@@ -10,11 +11,11 @@ export interface CallCosts {
   readonly name: string;
   /** How often this node has run it. Every replica runs each command. */
   readonly runs: number;
-  /** The runs that ended in an error. */
+  /** The executions that ended in an error. */
   readonly refusals: number;
   /** The calls that did not run, because the caller's rights or `allow` do not admit them. */
   readonly denials: number;
-  /** The time of all runs, in milliseconds. */
+  /** The time of all executions, in milliseconds. */
   readonly ms: number;
 }
 
@@ -22,7 +23,7 @@ export interface CallCosts {
 export interface QueryCosts extends CallCosts {
   /** The live queries and stores that follow it now. */
   readonly watchers: number;
-  /** The runs that brought watchers up to date. Watchers with the same input usually share one. */
+  /** The executions that brought watchers up to date. Watchers with the same input usually share one. */
   readonly reruns: number;
   /** The reruns that gave the same result as before. */
   readonly unchangedReruns: number;

@@ -1,5 +1,5 @@
 /**
- * Entries of the replicated log.
+ * Defines the entries of the replicated log.
  * @module
  */
 import type { Viewstamp } from "./view.ts";

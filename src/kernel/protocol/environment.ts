@@ -1,6 +1,6 @@
 /**
- * What a replica or client needs besides transport and storage: clocks, timers and randomness. The real implementation
- * is in `src/entry`; the simulator has its own.
+ * Defines `Environment`, through which a node or a client gets clocks, timers and randomness. The real one is in
+ * `time/environment.ts`. The simulator passes its own, so that a seed repeats a test exactly.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * A short digest by which a subscriber tells the primary which result it has.
+ * Computes a short hash of a query's result. A client that follows a live query sends the hash of the result that it
+ * has, so that the primary answers only when the result differs.
  * @module
  */
 

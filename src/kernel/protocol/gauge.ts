@@ -1,3 +1,7 @@
+/**
+ * Defines `Gauge`, a figure that a node or a machine reports in `status` and in the metrics.
+ * @module
+ */
 /** A figure for monitoring. `status` reports a problem when `value` has reached `limit`. */
 export interface Gauge {
   /** A fixed name. It becomes part of a metric, so it must not contain user data. */

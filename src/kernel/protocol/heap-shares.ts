@@ -1,6 +1,6 @@
 /**
- * How a node divides its memory (docs/internals/resources.md). Every default that depends on the heap limit comes from
- * here.
+ * Divides a node's memory between the state, the log, connections and buffers (docs/internals/resources.md). Every
+ * default limit that depends on the memory is computed from these shares, so that the limits fit together.
  * @module
  */
 

@@ -1,5 +1,7 @@
 /**
- * Describes a switch that waits, for the log, `viewstamp status` and the dashboard.
+ * Words the message that tells an operator about an *upgrade hold*: the time for which upgraded nodes wait before they
+ * switch to new machine versions, so that a rollback stays possible. The node's log, `viewstamp status` and the
+ * dashboard all show it.
  * @module
  */
 import type { NodeStatus } from "./client-messages.ts";

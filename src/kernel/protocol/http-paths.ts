@@ -1,7 +1,7 @@
 /**
- * The rule against dot segments. A URL parser resolves them, so the key `users/../admin` would address the key `admin`.
- * The transport applies the rule before it parses a URL, and the routes apply it again for servers that pass the URL on
- * unparsed.
+ * Recognises an HTTP path with a segment `.` or `..`, which a node refuses. A URL parser resolves such segments, so the
+ * key `users/../admin` would address the key `admin`. The transport checks before it parses a URL, and the routes check
+ * again for servers that pass the URL on unparsed.
  * @module
  */
 

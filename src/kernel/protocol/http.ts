@@ -1,6 +1,6 @@
 /**
- * HTTP requests and replies as plain objects. On Node a web `Request` and `Response`, with their streams and signal,
- * cost several times as much as the call that they carry.
+ * Defines the plain objects in which a node's HTTP routes get requests and give replies. On Node, a web `Request` and
+ * `Response`, with their streams and signal, would cost several times as much as the call that they carry.
  * @module
  */
 

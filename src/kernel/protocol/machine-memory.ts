@@ -7,7 +7,7 @@
 import { indexesIfHoles } from "../util/holes.ts";
 import { censusOf, STATE_DEPTH } from "./codec/values.ts";
 
-/** A reference, with the spare capacity of the array or table that holds it. */
+/** A reference, with the spare capacity of the array or table that contains it. */
 const SLOT_BYTES = 16;
 const STRING_BYTES = 16;
 const OBJECT_BYTES = 56;
@@ -79,7 +79,7 @@ export interface MachineMemory {
   calleeOf(command: Uint8Array): Callee | undefined;
   /** How much a command is assumed to add until the state is measured again. */
   expectedBytes(command: Uint8Array): number;
-  /** All machines and then the largest queues and those that are held back, each with the largest first. */
+  /** All machines and then the largest queues and those that are throttled, each with the largest first. */
   uses(): readonly MemoryUse[];
 }
 

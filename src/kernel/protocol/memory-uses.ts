@@ -1,6 +1,6 @@
 /**
- * Reports of what uses the quota. The name of a queue is its users' data, so it is shown only to callers that may read
- * it.
+ * Formats and filters the reports of what takes up the memory quota. Such a report may name job queues, and a queue's
+ * name is its users' data. So each caller sees only the names that it has the right to read.
  * @module
  */
 import { covers, EVERY_NAME, type ReadScope } from "./access.ts";

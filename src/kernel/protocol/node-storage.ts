@@ -1,6 +1,6 @@
 /**
- * What a node stores to check a replay (docs/internals/machines.md#edits-and-replays), and for watchers. Only the file
- * storage does that, so it is no part of the public `Storage`.
+ * Extends the public `Storage` interface with optional records that only the file storage has. They let a restarted
+ * node check its replay of the log (docs/internals/machines.md#edits-and-replays), and let clients' watches resume.
  * @module
  */
 import type { RecordedResult } from "./results.ts";

@@ -1,5 +1,6 @@
 /**
- * Options of a replica's core, with their defaults, ranges and help texts. Times are milliseconds, sizes are bytes.
+ * Defines the options that tune a node's replication, such as timeouts and limits, with their defaults, ranges and help
+ * texts. Times are in milliseconds, and sizes in bytes.
  * @module
  */
 import type { MachineVersion } from "./machine.ts";
@@ -166,9 +167,9 @@ export interface CoreOptions extends TuningOptions {
   readonly isWatched?: boolean;
   /** The quota for a state that lies wholly outside the heap. Absent if the user has set `maxStateBytes`. */
   readonly maxOutsideBytes?: number | undefined;
-  /** Beyond this size, the log gives up the entries that the newest snapshot covers. It is held in memory. */
+  /** Beyond this size, the log gives up the entries that the newest snapshot covers. The log is in memory. */
   readonly maxLogBytes?: number | undefined;
-  /** The built-in machines in the versions of `ROLLBACK_FLOOR`. A switch beyond them is held by default. */
+  /** The built-in machines in the versions of `ROLLBACK_FLOOR`. A switch beyond them is on hold by default. */
   readonly floorVersions?: readonly MachineVersion[];
   /** For each machine, the lowest version in which this build's clients send any call. */
   readonly callVersions?: readonly MachineVersion[];

@@ -1,5 +1,6 @@
 /**
- * What a paged store and the query that calls `pageOf` tell each other.
+ * Defines the request and the result with which a client reads a long list one page at a time. The client's side is
+ * `pagedStore`, and the machine's side is a query that calls `pageOf`.
  * @module
  */
 

@@ -1,5 +1,7 @@
 /**
- * What replicas know of the results that clients were given (docs/internals/machines.md).
+ * Defines the records with which replicas detect that they have diverged (docs/internals/machines.md). Every replica
+ * hashes the results of the entries that it executes. A *served result* is that hash on the primary that answered the
+ * clients, and so is the one that the others must match.
  * @module
  */
 import type { Incarnation } from "./view.ts";

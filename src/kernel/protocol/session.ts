@@ -1,5 +1,6 @@
 /**
- * A client's identity in the replicated state (docs/internals/replication.md).
+ * Converts between a session's id and the position of the log entry that opened the session. A *session* identifies one
+ * client in the replicated state, so that its retried commands are executed only once (docs/internals/replication.md).
  * @module
  */
 import type { Viewstamp } from "./view.ts";

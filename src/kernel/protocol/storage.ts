@@ -1,6 +1,6 @@
 /**
- * The storage contract. It uses callbacks instead of promises so that the simulator can decide when each call
- * completes.
+ * Defines `Storage`, the interface through which a node makes its log, its Paxos votes and its snapshots durable. Users
+ * can implement it. It has callbacks instead of promises, so that the simulator can decide when each call completes.
  * @module
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";

@@ -1,6 +1,7 @@
 /**
- * The transport contract: connections that carry whole binary frames in order, in both directions. The layers above it
- * (handshake, identity, reconnection, bounded queues) are the same for every transport.
+ * Defines `Transport`, the interface to the network: connections that carry whole binary frames in order, in both
+ * directions. Users can implement it. Everything above it, such as the handshake, reconnection and bounded queues, is
+ * the same for every transport.
  * @module
  */
 

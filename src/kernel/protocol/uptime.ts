@@ -1,6 +1,7 @@
 /**
- * Readings of a host's uptime, from which a cluster proves how long it was down
- * (docs/internals/replication.md#downtime).
+ * Computes how long a cluster was down from two readings of its host's uptime, one from before the outage and one from
+ * after it (docs/internals/replication.md#downtime). The TTLs of keys count that time. Unlike the date, the uptime
+ * cannot be set, so it proves that the time has passed.
  * @module
  */
 

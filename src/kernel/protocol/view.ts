@@ -1,5 +1,6 @@
 /**
- * Views and the identities in them (docs/concepts.md).
+ * Defines a *view*, which names the cluster's primary and backups, and a *viewstamp*, the position of a log entry
+ * (docs/concepts.md). The ids of nodes and clusters are here too.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * An operator's requests: the status of each node, and membership changes.
+ * Sends an operator's requests to a cluster: it asks each node for its status, adds and removes nodes, and moves the
+ * primary.
  * @module
  */
 import type { Change, NodeStatus } from "../../protocol/client-messages.ts";

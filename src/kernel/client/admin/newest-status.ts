@@ -1,5 +1,6 @@
 /**
- * Chooses the most recent among the statuses of several nodes.
+ * Chooses which of several nodes' statuses an operator's tool should believe. It leaves out nodes of another cluster,
+ * and prefers the status with the newest view.
  * @module
  */
 import type { NodeStatus } from "../../protocol/client-messages.ts";

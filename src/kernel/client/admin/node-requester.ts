@@ -1,6 +1,6 @@
 /**
- * Requests and answers over one connection to one node, for operators' tools. Nothing is retried: if the connection
- * ends, every request fails.
+ * Sends requests to one particular node and awaits their answers, for operators' tools. Unlike an ordinary client, it
+ * neither follows the primary nor retries: if the connection ends, every request fails.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * The addresses that a client knows, and the outcome of the last dial to each.
+ * Tracks the addresses of the nodes that a client knows, from its options and from the cluster itself, and how the last
+ * dial to each has ended.
  * @module
  */
 import type { ClusterInfo } from "../../protocol/client-messages.ts";

@@ -1,5 +1,6 @@
 /**
- * How long to wait before trying again: the first retry is immediate, then longer each time, with seeded jitter.
+ * Computes how long a client waits before it dials or sends again. The first retry is immediate, and later ones wait
+ * exponentially longer, with jitter.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";

@@ -1,5 +1,6 @@
 /**
- * The connections that a client has besides its current one. Each has a purpose, and each may become the current one.
+ * Tracks the extra connections that a client opens while it looks for the primary. Each *candidate* has a purpose, such
+ * as asking a node which node is the primary, and any of them may become the connection that the client uses.
  * @module
  */
 import type { ClusterInfo } from "../../protocol/client-messages.ts";
@@ -27,7 +28,7 @@ export type Candidate = { readonly link: ClientLink } & (
 
 type Purpose = Candidate["purpose"];
 
-/** Holds at most one candidate of each purpose but `slow`. */
+/** Has at most one candidate of each purpose but `slow`. */
 export class Candidates {
   readonly #byLink: Map<ClientLink, Candidate> = new Map();
 

@@ -1,5 +1,6 @@
 /**
- * An environment whose timers can all stop keeping the process alive, also those that are already set.
+ * Wraps a client's timers so that all of them can be *demoted* at once, after which they no longer keep the process
+ * alive. That includes the timers that are already set.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";

@@ -1,5 +1,6 @@
 /**
- * The first frame that a client sends.
+ * Builds the `hello`, the first frame that a client sends on a connection. It states the client's protocol versions,
+ * its credential, and the machines that it will call.
  * @module
  */
 import type { ErrorCode } from "../../protocol/errors.ts";

@@ -1,5 +1,6 @@
 /**
- * A timeout for incoming data. If the process was paused, the data may have arrived without being read yet.
+ * Provides a timeout for incoming data that is not fooled by a pause of this process. After a pause, the data may have
+ * arrived without being read yet. So a timer that fires late first gives the process a moment to read its sockets.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";

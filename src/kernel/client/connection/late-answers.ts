@@ -1,12 +1,13 @@
 /**
- * Connections that the client has left while queries on them were unanswered. The node may be busy with one of those.
- * Its answer is valid even if it has been replaced since, because the read was confirmed after the call began.
+ * Leaves a connection open for its unanswered queries after the client has moved on to another node. The old node may
+ * only have been busy with a slow query. Its answer is still linearizable, even if it is no longer the primary, because
+ * it confirmed its role after the query was made.
  * @module
  */
 import type { Thrown } from "../../protocol/client-messages.ts";
 import type { ClientLink } from "./link.ts";
 
-/** The oldest connections are kept, because the run that began first ends first. */
+/** The oldest connections are kept, because the query that began first ends first. */
 const MAX_LINKS = 2;
 
 type Answered = (xid: number, body: Uint8Array, thrown: Thrown | undefined) => void;

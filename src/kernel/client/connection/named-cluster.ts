@@ -1,9 +1,10 @@
 /**
- * Decides which cluster a list of addresses names. An address can outlive its node, and then lead to another cluster,
- * which would grant the same locks again.
+ * Decides which cluster a client's list of addresses means, if they lead to different ones. An address can outlive its
+ * node and be reused by another cluster, which would grant the same locks again. The cluster to which most of the
+ * addresses belong wins.
  *
- * A call must reach only the cluster that its client's list names. Usually the first node that answers has most of the
- * addresses in its view, and no other is asked. Otherwise, as behind proxies, the client asks every address first.
+ * Usually the first node that answers has most of the addresses in its view, and no other is asked. Otherwise, as
+ * behind proxies, the client asks every address before it sends a call.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

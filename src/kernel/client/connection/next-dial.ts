@@ -9,7 +9,10 @@ export const REDIAL_MS = 1000;
 const RELAY_REDIAL_MS = 250;
 /** The maximum number of dials to one address that the transport has not completed, as during a slow DNS look-up. */
 const MAX_DIALING = 2;
-/** A kept dial counts toward that maximum until it has been slow for this long, when any other would have timed out. */
+/**
+ * A dial that is left open counts toward that maximum until it has been slow for this long, when any other would have
+ * timed out.
+ */
 const KEPT_COUNTS_MS = 1500;
 
 /**

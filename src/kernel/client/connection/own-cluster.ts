@@ -1,5 +1,7 @@
 /**
- * Keeps a client in one cluster: the one that its addresses name, and from its first served request on, that one.
+ * Makes sure that a client talks to only one cluster, although an address may have been reused by another. At first
+ * that is the cluster to which most of the client's addresses belong. Once a cluster has served a request, the client
+ * refuses the nodes of any other.
  * @module
  */
 import type { ClusterInfo } from "../../protocol/client-messages.ts";

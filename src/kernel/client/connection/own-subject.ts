@@ -1,6 +1,7 @@
 /**
- * Keeps a caller who it is. A credential function may return another user's credential at any time, as after a login in
- * another tab. A node can notice that only within one connection, so the client must.
+ * Stops a client from changing its user (*subject*) when it renews its credential. The credential function may return
+ * another user's credential at any time, as after a login in another tab, and waiting calls would then be made for the
+ * wrong user. A node can notice that only within one connection, so the client must check.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -1,7 +1,7 @@
 /**
- * Limits how many calls a relayed client has in flight. A primary holds back large replies from a client that reads
- * slowly, but a relay reads at full speed and can only disconnect such a client. So the client requests no more reply
- * bytes than a relay can queue.
+ * Limits how many calls a client has in flight while another node relays its connection to the primary. A primary
+ * delays large replies for a client that reads slowly, but a relay reads at full speed, and can only disconnect such a
+ * client. So the client asks for no more reply bytes than a relay can queue.
  * @module
  */
 

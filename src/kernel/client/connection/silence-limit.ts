@@ -1,5 +1,6 @@
 /**
- * How long a client waits for a node that owes it an answer. The limit adapts to slow networks.
+ * Computes how long a client waits for an answer before it takes the node for dead and tries another. The limit adapts
+ * to slow networks.
  * @module
  */
 import type { ClientLink, LinkEnd } from "./link.ts";

@@ -1,6 +1,7 @@
 /**
- * Asks the addresses of a client's list for their clusters. A client does so before it uses a cluster whose own
- * addresses are not most of that list, as behind proxies, or if an address leads to another cluster.
+ * Dials every address in a client's list, and asks each node which cluster it belongs to, so that the client can choose
+ * the cluster that most of them lead to. This is needed only if the first node that answers does not list most of those
+ * addresses as its cluster's own, as behind proxies.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";

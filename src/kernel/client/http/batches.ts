@@ -1,5 +1,6 @@
 /**
- * What the edge client and the route `/v1/batch` agree on (docs/reference/http-api.md#routes).
+ * Defines the format and the limits of the HTTP route `/v1/batch`, which carries several calls in one request
+ * (docs/reference/http-api.md#routes). The node and the `fetch` client for edge runtimes both import it.
  * @module
  */
 

@@ -1,5 +1,5 @@
 /**
- * What all responses of server-sent events share.
+ * Defines the headers, the heartbeat and the error event that all of viewstamp's streams of server-sent events use.
  * @module
  */
 
@@ -8,7 +8,7 @@ export const HEARTBEAT_MS = 4000;
 export const RETRY_MS = 1000;
 export const COMMENT = ":\n\n";
 
-/** A compressor holds events back unless it sees `no-transform`, and nginx unless it sees the last header. */
+/** A compressor buffers events unless it sees `no-transform`, and nginx unless it sees the last header. */
 export const EVENT_HEADERS: Readonly<Record<string, string>> = {
   "content-type": "text/event-stream",
   "cache-control": "no-store, no-transform",

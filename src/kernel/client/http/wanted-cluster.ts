@@ -1,13 +1,14 @@
 /**
- * How an HTTP request says which cluster it is meant for: by a parameter of its `Accept` header. A browser sends that
- * header without the node's leave, so nodes that do not know the parameter still get the request.
+ * Lets an HTTP request say which cluster it is meant for, so that a node of another cluster at the same address refuses
+ * it. It does so in a parameter of the `Accept` header. A custom header would need the node's consent in a CORS
+ * preflight, which nodes that do not know it would refuse.
  * @module
  */
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import { canonicalUrl } from "../connection/cluster-list.ts";
 import type { Sighting } from "../connection/named-cluster.ts";
 
-/** A browser asks for leave if the header has more than 128 bytes. */
+/** A browser sends a preflight if the header has more than 128 bytes. */
 const MAX_DIGESTS = 13;
 const DIGEST_LENGTH = 6;
 

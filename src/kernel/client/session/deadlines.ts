@@ -1,5 +1,6 @@
 /**
- * The deadlines of all calls in progress, in one heap with one timer.
+ * Times out a client's calls. All their deadlines are in one heap with one timer, which is much cheaper than a timer
+ * for each call.
  * @module
  */
 

@@ -1,6 +1,7 @@
 /**
- * Decides which unsent commands may outlive their session. Such a command then runs as if it had been made later, so
- * it must not rely on anything that ends with the session.
+ * Decides whether an unsent command may move to a new session when the client's session is lost. It may not if the
+ * client held something that ends with the session, such as a lock, because the command could rely on that. `Holds`
+ * tracks whether the client holds any such thing.
  * @module
  */
 import type { ClientService, SessionUse } from "../service.ts";

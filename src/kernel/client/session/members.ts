@@ -1,5 +1,7 @@
 /**
- * What a client's stream knows of its stores and of the optimistic commands on top of them.
+ * Defines the interfaces between a client's *stream* and its stores. A *store* is a live query for a UI, and the stream
+ * updates all of a client's stores, its *members*, to the same log position together. A *guess* is an optimistic
+ * command, whose patches the stores show until its real result arrives.
  * @module
  */
 import type { Published, Thrown } from "../../protocol/client-messages.ts";

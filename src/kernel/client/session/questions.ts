@@ -1,5 +1,6 @@
 /**
- * Queries and membership changes. They need no session, and can be sent again at any time.
+ * Queues a client's *questions*, which are its queries and membership changes, until they are answered. Unlike
+ * commands, they need no session and no order, and can safely be sent again at any time.
  * @module
  */
 import type { Change, Query } from "../../protocol/client-messages.ts";
@@ -18,7 +19,7 @@ class Question implements Holder {
   sent = false;
   /** Whether an earlier attempt at a membership change may have been decided. */
   inDoubt = false;
-  /** Whether the question was answered or abandoned. A queue that still holds it skips it. */
+  /** Whether the question was answered or abandoned. A queue that still contains it skips it. */
   isOver = false;
   readonly #questions: Questions;
 
@@ -35,7 +36,7 @@ class Question implements Holder {
   }
 }
 
-/** Abandoned questions are purged once the queues hold this many more than twice the number of live questions. */
+/** Abandoned questions are purged once the queues contain this many more than twice the number of live questions. */
 const MAX_ABANDONED = 64;
 
 const RENEW_AFTER = 512;
@@ -136,7 +137,7 @@ export class Questions {
     for (const question of this.#refused.takeAll()) this.#forAny.push(question);
   }
 
-  /** Call before `resendAll`. Returns whether the connection is kept open for the queries in flight on it. */
+  /** Call before `resendAll`. Returns whether the connection stays open for the queries in flight on it. */
   listenOn(link: ClientLink): boolean {
     const xids = [...this.#all].flatMap(([xid, { sent, message }]) => (sent && message.type === "query" ? xid : []));
     return this.#late.keep(link, xids);

@@ -1,6 +1,6 @@
 /**
- * Owns the current session. It opens one on demand, keeps it alive, and declares it lost before the cluster can give
- * what it holds to another client.
+ * Manages a client's current session. It opens one on demand, and schedules its keep-alives. If those go unanswered, it
+ * declares the session lost before the cluster can expire it and give its locks to another client.
  * @module
  */
 

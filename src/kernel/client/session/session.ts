@@ -1,5 +1,6 @@
 /**
- * One session: its `open` message, its keep-alives and its deadline (docs/internals/replication.md).
+ * Tracks one session on the client's side (docs/internals/replication.md). It sends the `open` message and the
+ * keep-alives, and computes from their answers until when the client may rely on the session.
  * @module
  */
 import type { KeepAlive, Open } from "../../protocol/client-messages.ts";

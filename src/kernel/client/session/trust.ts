@@ -1,6 +1,7 @@
 /**
- * How long a client may rely on something with a TTL, such as its session. The client's deadline always comes before
- * the cluster's (docs/internals/replication.md).
+ * Computes until when a client may rely on something with a TTL, such as its session (docs/internals/replication.md).
+ * That moment always comes before the cluster lets the TTL expire, even if the clocks drift or the client's computer
+ * was suspended.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";

@@ -33,7 +33,10 @@ export function spreadMistake(machine: AnyMachine): string | undefined {
   return `version ${version} of machine "${name}" spreads version ${source} and inherits its previous, so data of version ${previous.version} would miss a migrate, and data of version ${source} would be refused. Set previous to the version before, or write "previous: undefined, migrate: undefined" to delete the old versions. If you mean to skip a version, write the definition without a spread`;
 }
 
-/** The version that a `migrate` leads to may have been deleted from the chain, or have left its number to another. */
+/**
+ * Whether this `migrate` was already applied on the way to `previous`. The version that it leads to may have been
+ * deleted from the chain, or another definition may have taken its number.
+ */
 function hasRun(migrate: unknown, previous: AnyMachine): boolean {
   const { leadsTo, origin } = Object(migrate);
   if (leadsTo?.name !== previous.name || leadsTo.version > previous.version) return false;

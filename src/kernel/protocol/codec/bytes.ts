@@ -1,6 +1,6 @@
 /**
- * Binary reading and writing, shared by values, entries, wire and disk. Numbers are big-endian; a varuint has seven
- * bits per byte, the lowest first, up to 2^53 - 1.
+ * Provides the `Reader` and `Writer` on which all binary formats of the wire and the disk are built. Numbers are
+ * big-endian. A *varuint* has seven bits in each byte, the lowest first, and goes up to 2^53 - 1.
  * @module
  */
 import { BytePool } from "../../util/byte-pool.ts";
@@ -37,7 +37,7 @@ export function badMessage(text: string): ViewstampError {
   return new ViewstampError("BadMessage", `bad bytes: ${text}`);
 }
 
-/** The UTF-8 length of a string, or -1 if it holds a lone surrogate and so has none. */
+/** The UTF-8 length of a string, or -1 if it contains a lone surrogate and so has none. */
 export function utf8Length(text: string): number {
   let bytes = text.length;
   for (let index = 0; index < text.length; index++) {

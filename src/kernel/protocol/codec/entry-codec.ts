@@ -1,7 +1,8 @@
 /**
- * The encoding of a log entry. The primary encodes an entry once, and the wire and the disk use the same bytes:
+ * Encodes and decodes a log entry. The primary encodes an entry once, and the wire and the disk use the same bytes.
+ * Fields without a stated width are variable-length integers:
+ *
  * `kind u8, vid, seqno, time f64, session vid, session seqno, number, acknowledgedThrough, body length, body`
- * Fields without a stated width are varuints.
  * @module
  */
 import { BytePool } from "../../util/byte-pool.ts";

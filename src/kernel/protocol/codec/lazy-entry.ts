@@ -1,7 +1,7 @@
 /**
- * Compact entries for the log that is read at a start. There may be hundreds of thousands, and each is needed once,
- * later. The garbage collector blocks the process while it moves new objects that survive, so each entry keeps few
- * fields.
+ * Represents a log entry that was read from disk at a start, and decodes most of its fields only on access. There may
+ * be hundreds of thousands, and each is needed only once, later. Whole objects would make the garbage collector pause
+ * the process while it moves them.
  * @module
  */
 

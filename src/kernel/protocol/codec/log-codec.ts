@@ -1,5 +1,6 @@
 /**
- * Encodings of parts of a log, shared by the wire and the disk: viewstamps, consecutive entries, and runs.
+ * Encodes and decodes the parts of a log that both the wire and the disk carry: positions (*viewstamps*), consecutive
+ * entries, and the *spans* that say which view appended which entries.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * An encoded value as a machine holds it. A short one is a string with one character for each byte, because a byte
- * array has 200 bytes of overhead.
+ * Stores an encoded value, such as a table's row, in as little memory as possible. A short value becomes a string with
+ * one character for each byte, because a `Uint8Array` has 200 bytes of overhead.
  * @module
  */
 import { latin1Of, Reader } from "./bytes.ts";

@@ -1,5 +1,6 @@
 /**
- * The schema of a served result, on the wire and on disk.
+ * Validates a *served result* that is read from the wire or the disk. That is the primary's hash of all results up to
+ * some log index, with which a replica checks that it has not diverged.
  * @module
  */
 import * as v from "valibot";

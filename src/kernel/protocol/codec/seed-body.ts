@@ -1,6 +1,7 @@
 /**
- * The body of the `tick` entry that logs a secret seed. One such entry precedes the switch to the feature level of seeds,
- * and stays in the log if the switch is lost. So it has the form of a pause of no time, which older releases execute.
+ * Encodes and decodes the `tick` entry that puts a secret seed for the machines' random numbers into the log. The first
+ * one is appended just before the upgrade that introduces seeds, so an older release may have to execute it. It
+ * therefore looks like an entry which that release knows: a pause of zero length.
  * @module
  */
 import { decodeValue, encodeValue } from "./values.ts";

@@ -1,7 +1,7 @@
 /**
- * The values that users' machines store, from feature level 7 (docs/internals/disk-format.md#values). An object without
- * a prototype and a `Buffer` keep their kinds by a *mark* before their encoding. From level 8, an array keeps its holes.
- * Messages have neither marks nor holes.
+ * Extends the value codec for the data that users' machines store, so that a value reads back exactly as it was written
+ * (docs/internals/disk-format.md#values). From feature level 7, a *mark* byte keeps a `Buffer` or an object without a
+ * prototype what it is. From level 8, an array keeps its empty slots (*holes*). Messages have neither marks nor holes.
  * @module
  */
 import { isBuffer, turnIntoBuffer } from "../../util/buffers.ts";

@@ -1,6 +1,6 @@
 /**
- * The body of an `upgrade` entry: the encoded value `[[name, from, to], …]`, in the order of the names. For a machine
- * that the entry adds, `from` is `ABSENT`.
+ * Encodes and decodes the body of an `upgrade` entry, which switches machines to new versions. The body is the value
+ * `[[name, from, to], …]`, sorted by name. For a machine that the entry adds, `from` is `ABSENT`.
  * @module
  */
 import * as v from "valibot";
@@ -15,7 +15,7 @@ export interface UpgradeBody {
   readonly to: readonly MachineVersion[];
 }
 
-/** Marks a machine that the entry adds. Stored logs hold this number, so it cannot change. */
+/** Marks a machine that the entry adds. Stored logs contain this number, so it cannot change. */
 const ABSENT = Number.MAX_SAFE_INTEGER;
 
 const schema: Schema<[string, number, number][]> = v.array(v.strictTuple([name, positive, positive]));

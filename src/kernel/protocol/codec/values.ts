@@ -16,7 +16,7 @@ import { badMessage, Reader, utf8Length, Writer } from "./bytes.ts";
 /** The deepest nesting of containers. It also stops a value that contains itself. */
 const MAX_DEPTH = 64;
 
-/** A machine's state may nest deeper, because it holds inputs inside its own containers. */
+/** A machine's state may nest deeper, because it stores inputs inside its own containers. */
 export const STATE_DEPTH: number = 2 * MAX_DEPTH;
 
 /** JavaScriptCore's bigints end at a million bits. A limit that every engine supports keeps replicas equal. */

@@ -1,5 +1,6 @@
 /**
- * Schemas for views, ballots and lists of versions. Only nodes read these, so they are kept out of a client's bundle.
+ * Validates the views, ballots and lists of machine versions that a node reads from the wire or the disk. Clients need
+ * none of these schemas, so they have their own file, which stays out of a client's bundle.
  * @module
  */
 import * as v from "valibot";

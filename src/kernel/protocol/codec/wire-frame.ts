@@ -1,6 +1,7 @@
 /**
- * A frame is a version byte followed by messages. Each message is a type byte, a length (u32) and its content. A table
- * of codecs defines the content of each type.
+ * Packs messages into *frames*, the units that a transport carries, and unpacks them. A frame is a version byte
+ * followed by messages. Each message is a type byte, a length (u32) and its content, for which the caller supplies a
+ * codec.
  * @module
  */
 import { BytePool } from "../../util/byte-pool.ts";

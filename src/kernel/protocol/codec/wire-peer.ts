@@ -1,5 +1,5 @@
 /**
- * The wire layout of the messages between nodes.
+ * Defines the binary layout of each message between two nodes, and converts such messages to frames and back.
  * @module
  */
 

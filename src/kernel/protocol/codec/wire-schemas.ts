@@ -1,5 +1,6 @@
 /**
- * Schemas for wire and disk data that has no binary layout. The core trusts whatever passes them.
+ * Provides the basic valibot schemas for messages and records that are encoded as generic values, and so have no binary
+ * layout of their own. They are the only check of such input: the code behind them trusts whatever passes.
  * @module
  */
 import * as v from "valibot";
