@@ -9,9 +9,9 @@ import type { KvState, KvValue, KvVersioned } from "./values.ts";
 
 /** Input of `put`. It replaces the key's value, expiry and owner. */
 export interface KvPut {
-  /** Any string, up to `MAX_KEY_LENGTH`. */
+  /** Any string of up to 4,096 characters. */
   readonly key: string;
-  /** Up to `MAX_VALUE_BYTES`. */
+  /** A string of up to 65,536 characters, or up to 128 KiB of bytes. */
   readonly value: KvValue;
   /** The key expires after this many milliseconds, a whole number from 1. Default: it does not expire. */
   readonly ttlMs?: number | undefined;
@@ -63,13 +63,7 @@ export interface KvWrite extends Omit<KvPut, "ttlMs"> {
 export interface KvDelete {
   /** The key to delete. It need not exist. */
   readonly key: string;
-  /**
-   * Marks the write as a delete.
-   * @example
-   * ```ts
-   * await app.kv.delete("login/ada");
-   * ```
-   */
+  /** Marks the write as a delete. */
   readonly delete: true;
   /** A fencing token, as in `put`. */
   readonly fence?: bigint | undefined;
@@ -77,7 +71,7 @@ export interface KvDelete {
 
 /** A condition of `transact`. */
 export interface KvCheck {
-  /** Any string, up to `MAX_KEY_LENGTH`. */
+  /** Any string of up to 4,096 characters. */
   readonly key: string;
   /** The version that the key must have, or 0 if the key must not exist. */
   readonly version: number;
@@ -119,7 +113,7 @@ export interface KvIncrement {
   readonly key: string;
   /** A safe integer, which may be negative. Default: 1. */
   readonly by?: number | undefined;
-  /** Applies only if the key has no expiry yet, so later increments do not extend it. */
+  /** The TTL in milliseconds. It applies only if the key has no expiry yet, so later increments do not extend it. */
   readonly ttlMs?: number | undefined;
   /** As in `put`. It applies when `ttlMs` does. */
   readonly neverEarly?: boolean | undefined;
@@ -185,22 +179,32 @@ export interface KvChangesAfter {
 /** The commands of `kv`. */
 export type KvCommands = {
   /**
-   * Sets a key, and returns its new version.
+   * Sets a key, and returns its new version. The call replaces the key's value, expiry and owner.
    * @example
    * ```ts
    * await app.kv.put({ key: "login/ada", value: "active", ttlMs: 3_600_000 });
    * ```
+   * @throws {ViewstampError} `Fenced` if the key has been written with a higher `fence`
    */
   readonly put: Command<KvState, KvPut, { readonly version: number }>;
-  /** Deletes a key, and returns whether it existed. */
+  /**
+   * Deletes a key, and returns whether it existed.
+   * @param key
+   * @example
+   * ```ts
+   * await app.kv.delete("login/ada");
+   * ```
+   */
   readonly delete: Command<KvState, string, boolean>;
   /**
-   * Sets or deletes a key if it has the expected version.
+   * Sets or deletes a key if it has the expected version. Otherwise the result has `done: false`.
    * @example
    * ```ts
    * const version = (await app.kv.get("theme"))?.version ?? 0;
    * const { done } = await app.kv.compareAndSet({ key: "theme", version, value: "dark" });
    * ```
+   * @throws {ViewstampError} `InvalidInput` if the key has a TTL or is ephemeral, and a write has neither `keep` nor
+   * `ttlMs`
    */
   readonly compareAndSet: Command<KvState, KvCompareAndSet, KvCompared>;
   /**
@@ -212,17 +216,16 @@ export type KvCommands = {
    *   writes: [{ key: "names/ada", value: "7" }, { key: "users/7", value: "ada" }],
    * });
    * ```
+   * @throws {ViewstampError} `Fenced` as in `put`; `InvalidInput` as in `compareAndSet`
    */
   readonly transact: Command<KvState, KvTransaction, KvTransacted>;
   /**
    * Adds to a counter, and returns the result.
-   *
-   * Rejects with `InvalidInput` if the stored value or the sum is not a safe integer.
-   *
    * @example
    * ```ts
    * const { value } = await app.kv.increment({ key: "visits" });
    * ```
+   * @throws {ViewstampError} `InvalidInput` if the stored value or the sum is not a safe integer
    */
   readonly increment: Command<KvState, KvIncrement, KvCounter>;
   /**
@@ -233,38 +236,45 @@ export type KvCommands = {
    * A connected client's later writes under the prefix wait until the last batch has ended, so they are not deleted.
    * Its other commands wait behind those writes only until a second batch begins, and its reads never wait. Keys that
    * another client or an edge client writes meanwhile may be deleted.
+   * @param prefix
    */
   readonly deletePrefix: Command<KvState, string, KvDeleted>;
-  /** Forgets the fencing tokens of the deleted keys that begin with a prefix. Stale writers can then recreate them. */
+  /**
+   * Forgets the fencing tokens of the deleted keys that begin with a prefix. Stale writers can then recreate them.
+   * @param prefix
+   */
   readonly forgetFences: Command<KvState, string, KvDeleted>;
 };
 
 /** The queries of `kv`. */
 export type KvQueries = {
   /**
-   * The value and version of a key, or `undefined`.
+   * The value and version of a key, or `undefined` if it does not exist.
+   * @param key
    * @example
    * ```ts
    * const theme = (await app.kv.get("theme"))?.value ?? "light";
    * ```
    */
   readonly get: Query<KvState, string, KvVersioned | undefined>;
-  /** Like `get`, with the time until the key expires. */
+  /**
+   * Like `get`, with the time until the key expires.
+   * @param key
+   */
   readonly getWithTtl: Query<KvState, string, KvExpiring | undefined>;
   /**
    * Reads up to 1000 keys atomically. The results are in the order of the keys.
-   *
-   * Rejects with `InvalidInput` if the values have more than 224 KiB together.
-   *
+   * @param keys
    * @example
    * ```ts
    * const [theme, language] = await app.kv.getMany(["theme", "language"]);
    * ```
+   * @throws {ViewstampError} `InvalidInput` if the values have more than 224 KiB together
    */
   readonly getMany: Query<KvState, readonly string[], (KvVersioned | undefined)[]>;
   /**
    * All keys that begin with a prefix, or with `limit` one page of them. Beyond 16 MiB the call is refused; `entriesOf`
-   * from `viewstamp/kv` reads any number.
+   * from `viewstamp/kv` reads any number. A short or empty page may not be the last, so go on while it has a `next`.
    *
    * The keys are read in pages, and writes can happen between two pages. A key that exists throughout appears exactly
    * once, and any other key at most once. To get all keys as they were at one moment, take the first batch of a

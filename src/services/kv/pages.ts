@@ -9,7 +9,7 @@ import { entryBytes, type KvEntry, type KvKept, type KvValue, unpacked } from ".
 export interface KvList {
   /**
    * Lists the keys that begin with this.
-   * @default "", every key
+   * @default all keys
    */
   readonly prefix?: string | undefined;
   /** Lists only keys after this one. Pass the `next` of the previous page. */

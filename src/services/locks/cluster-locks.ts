@@ -116,7 +116,7 @@ export class ClusterLocks extends LockClient {
 
   /**
    * Runs the callback unless any client has claimed this key within the last `ttlMs`. A claim never ends early. It ends
-   * late after an outage whose length the cluster cannot prove, such as a reboot (docs/guides/kv.md).
+   * late after an outage whose length the cluster cannot prove, such as a reboot.
    *
    * The guarantee is at most once. The key is claimed before the callback runs, and stays claimed even if the callback
    * throws or its process dies.

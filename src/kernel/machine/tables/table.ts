@@ -32,11 +32,11 @@ export type ReadonlyRow<Row> = Row extends string | number | bigint | boolean | 
               ? { readonly [Field in keyof Row]: ReadonlyRow<Row[Field]> }
               : Row;
 
-/** An iterator with the helpers, such as `map` and `take`. Its `next().value` has the type `any`. */
+/** An iterator with JavaScript's helpers, such as `take` and `toArray`. Its `next().value` has the type `any`. */
 // biome-ignore lint/suspicious/noExplicitAny: programs read `next().value` without testing `done`
 export type Scan<Item> = IteratorObject<Item, any>;
 
-/** An array of parts, or any of its beginnings. */
+/** An array of parts, or any of its beginnings. For `[room, time]`, that is also `[room]` and `[]`. */
 export type KeyPrefix<Parts> = Parts extends readonly unknown[]
   ? Parts extends readonly [...infer Rest, unknown]
     ? Readonly<Parts> | KeyPrefix<Rest>
@@ -125,7 +125,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   readonly #rows: Rows;
   readonly #indexes: TableIndexes;
 
-  /** A table with these entries, such as those of a `Map`. Copying another table takes constant time. */
+  /** The table begins with `entries`, such as those of a `Map`, or empty. Copying a table takes constant time. */
   constructor(entries: Table<Key, Row> | Iterable<readonly [Key, Row | ReadonlyRow<Row>]> = []) {
     if (new.target !== Table) throw new TypeError("Table cannot be extended, because a restart restores a plain Table");
     if (typeof entries?.[Symbol.iterator] !== "function")
@@ -201,8 +201,8 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   }
 
   /**
-   * Iterates in order, starting at the first key that is not before `from`. The loop may change the table, and then
-   * continues with the next key that the table has.
+   * Iterates over `[key, row]` pairs in ascending order, starting at the first key that is not before `from`. So does
+   * `for … of` on the table. The loop may change the table, and then continues with the next key that the table has.
    */
   entries(from?: Key | Partial<Key>): Scan<[Key, ReadonlyRow<Row>]> {
     return copies(this, this.#rows.scan("entries", this.#start(from)));
@@ -220,6 +220,8 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   /**
    * Iterates like `entries` over exactly the keys that begin with these parts. The keys must be arrays.
    *
+   * A cursor or `parts` whose types or length do not fit the stored keys throws a `TypeError`.
+   *
    * @example
    * ```ts
    * const messages = new Table<[room: string, time: number], string>();
@@ -235,6 +237,8 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   /**
    * Iterates like `entries` over exactly the keys from `from` through `to`. `from` is the lower end, also in reverse.
    * @throws {TypeError} if `to` is no key of the table, but the beginning of one; use `prefix` for those keys
+   * @throws {TypeError} if the types of an end or a cursor do not fit the stored keys. An infinite number fits any
+   * part.
    */
   between(from: Key, to: Key, options?: ScanOptions<Key>): IteratorObject<[Key, ReadonlyRow<Row>], undefined> {
     const low = fitting(this.#rows, keyArgument(from), "end", "the lower end of between");
@@ -251,6 +255,9 @@ export class Table<Key extends string | number | bigint | readonly (string | num
    * The loop may change the table. It visits the rows that matched when it began, in the order that they had then, so it
    * meets no row twice and no added row. It gets each row with its current contents, and skips one that has been deleted
    * or no longer matches. A nested loop begins with the table as it is then.
+   *
+   * The options `after` and `through` are all parts of a row, followed by its key. A cursor or `parts` whose types or
+   * length do not fit the index throws a `TypeError`.
    *
    * `index` must be one of the table's functions in the machine's `indexes`. A table that is not in a running machine's
    * state, as in `migrate` or a unit test, accepts any function, and indexes its rows on first use.

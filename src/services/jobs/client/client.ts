@@ -258,7 +258,8 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /**
-   * Changes a queue's limits and retry policy for the whole cluster, and returns them all.
+   * Changes a queue's limits and retry policy for the whole cluster, and returns them all. A field that you leave out
+   * stays as it is, and `null` removes it.
    * @example
    * ```ts
    * await app.jobs.configure("mail", { concurrency: 20, rate: { limit: 100, perMs: 1000 } });
@@ -390,7 +391,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Creates a schedule, or changes the schedule of this name, which may move it to another queue. Every instance may
    * call this at every start. Each slot adds one job with the id `NAME@SLOT`, provided that the queue has a worker.
-   * Without a `timeoutMs` or a `signal`, the call waits through an outage.
+   * Without a `timeoutMs` or a `signal`, the call waits through an outage. It resolves to the date of the next slot.
    *
    * A slot that is already due survives a change of the timing. For example, moving a daily job from 09:00 to 08:00
    * during downtime loses no day.
@@ -421,6 +422,8 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    * Creates or updates a queue's schedules by name, and deletes the other schedules that `setSchedules` has made in
    * that queue. Returns the names of the deleted schedules. If an entry is invalid, or another queue has its name,
    * nothing changes. The call waits through an outage, as `schedule` does.
+   *
+   * Each entry has the fields of the second argument of `schedule`, without `queue`.
    *
    * During a rolling deploy, an old instance that restarts declares its old schedules again. The next start of a new
    * instance restores the new ones.
@@ -554,7 +557,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   read<Value = unknown>(
     queue: QueueName<Queues>,
     id: string,
-    options: LiveOptions & { readonly after?: string | undefined } = {},
+    options: LiveOptions & {
+      /** The `position` of the last event that the reader has applied. Default: the stream's start. */
+      readonly after?: string | undefined;
+    } = {},
   ): AsyncGenerator<StreamEvent<Value>, void, undefined> {
     checkFields(options, ["after", ...LIVE_OPTION_NAMES], "read");
     const { after, ...live } = options;
@@ -616,8 +622,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
 
   /**
    * Gives a failed or cancelled job a new set of attempts. The job continues after its stored steps, and goes behind
-   * the other jobs of its key. With `failedSteps`, the steps whose errors the handler has caught run again too. Returns
-   * false for any other job, and for a cancelled job whose handler is still running.
+   * the other jobs of its key. Returns false for any other job, and for a cancelled job whose handler is still running.
    *
    * If the job or its children have undos left, only those run, and the job ends as failed or cancelled again. If the
    * job was undone, it starts from the beginning with a new `idempotencyKey`, and its new children take over the ids
@@ -632,7 +637,10 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   async retry(
     queue: QueueName<Queues>,
     id: string,
-    options?: CallOptions & { readonly failedSteps?: boolean | undefined },
+    options?: CallOptions & {
+      /** Also runs again the steps whose errors the handler has caught. Default `false`. */
+      readonly failedSteps?: boolean | undefined;
+    },
   ): Promise<boolean> {
     checkSwitch(options, "failedSteps");
     return this.#run("retry", queue, id, options);
@@ -641,9 +649,6 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   /**
    * Cancels an unfinished job, and aborts the signal of its handler if that is running. Returns false for a finished
    * job, and for one that is being undone.
-   *
-   * With `undo: false`, any unfinished job ends at once, and no further undo runs. Its children still undo their own
-   * steps.
    * @example
    * ```ts
    * await app.jobs.cancel("mail", "welcome/ada");
@@ -652,7 +657,13 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   async cancel(
     queue: QueueName<Queues>,
     id: string,
-    options?: CallOptions & { readonly undo?: boolean | undefined },
+    options?: CallOptions & {
+      /**
+       * With `false`, any unfinished job ends at once, and no further undo runs. Its children still undo their own
+       * steps. Default `true`.
+       */
+      readonly undo?: boolean | undefined;
+    },
   ): Promise<boolean> {
     checkSwitch(options, "undo");
     return this.#run("cancel", queue, id, options);
@@ -730,8 +741,11 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    * ends the session and disconnects.
    */
   close(): Promise<void>;
-  /** First takes no more jobs, and gives the running handlers `graceMs` to finish. */
-  close(options: { readonly graceMs?: number | undefined }): Promise<void>;
+  /** The same, with a grace period. */
+  close(options: {
+    /** The client first takes no more jobs, and gives the running handlers this long to finish. Default 0. */
+    readonly graceMs?: number | undefined;
+  }): Promise<void>;
   async close(options?: { readonly graceMs?: number | undefined }): Promise<void> {
     const { core, timers } = this.#connection;
     const [graceMs, began] = [graceOf(options), timers.now()];

@@ -12,7 +12,10 @@ import type { AddOptions, QueueName, UntypedQueues } from "./types.ts";
 export interface Commit<Queues extends object = UntypedQueues> extends KvTransaction {
   /** Up to 1000 locks or permits. The commit rejects with `Fenced` unless the cluster finds them all still held. */
   readonly holding?: readonly Lock[] | undefined;
-  /** Up to 1000 jobs to add, each with the options of `add`. */
+  /**
+   * Up to 1000 jobs to add, each with the options of `add`. A job whose id is taken is not added, but the commit still
+   * writes its keys and has `done: true`.
+   */
   readonly jobs?:
     | readonly ({
         [Queue in QueueName<Queues>]: { readonly queue: Queue; readonly data: Queues[Queue] };

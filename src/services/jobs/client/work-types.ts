@@ -42,6 +42,12 @@ export interface StepOptions {
   readonly jitter?: number | undefined;
 }
 
+/** @inline */
+type StepTimeLimit = {
+  /** Each try of the step or its `undo` fails with `Timeout` after this many milliseconds. Default: no limit. */
+  readonly timeLimitMs?: number | undefined;
+};
+
 /**
  * The options with which a step or a child is undone if its job fails its last attempt or is cancelled.
  *
@@ -126,15 +132,13 @@ export interface RunningJob<Data = unknown> extends Job<Data> {
    */
   waitFor<Value = unknown>(
     name: string,
-    options?: { readonly timeoutMs?: number | undefined },
+    options?: {
+      /** The longest wait in milliseconds. Default: no limit. */
+      readonly timeoutMs?: number | undefined;
+    },
   ): Promise<Value | undefined>;
   /**
-   * Applies the writes, adds the jobs and ends this job as done, in one transaction. The call first waits for the job's
-   * running steps.
-   *
-   * If the new jobs do not fit into the quota, the call waits for free quota while the job stays `running`, and the
-   * job's time limit starts again after the wait. The call rejects with `QuotaExceeded` after five minutes, or at once
-   * if only the jobs behind this one could free quota. Unless you catch that error, the handler later runs again.
+   * Applies the writes, adds the jobs and ends this job as done, in one transaction. `JobRun` has the details.
    * @throws {ViewstampError} `Conflict` if a check fails; `Fenced` if the attempt has ended, or a lock is lost
    */
   commit(request?: Commit & { readonly result?: unknown }): Promise<Committed>;
@@ -159,20 +163,29 @@ export interface JobRun<Data = unknown, Queues extends object = any, Returns ext
     options?: ChildOptions,
   ): Promise<ResultOf<Returns, Queue>>;
   /**
-   * Ends the job as done with `result`, and applies the writes and jobs, in one step. The handler may return it in
-   * place of its result.
+   * Applies the writes, adds the jobs and ends this job as done, in one transaction. The call first waits for the job's
+   * running steps.
+   *
+   * If the new jobs do not fit into the quota, the call waits for free quota while the job stays `running`, and the
+   * job's time limit starts again after the wait. The call rejects with `QuotaExceeded` after five minutes, or at once
+   * if only the jobs behind this one could free quota. Unless you catch that error, the handler later runs again.
    * @throws {ViewstampError} `Conflict` if a check fails; `Fenced` if the attempt has ended, or a lock is lost
    */
   commit(request: Commit<Queues> & WithResult<Result>): Promise<Committed>;
-  /** Jobs whose `queue` has the type `string`, as in a plain `Commit`, cannot be checked. */
+  /** The same, with jobs whose `queue` has the type `string`, as in a plain `Commit`. Their data is not checked. */
   commit<Name extends string = never>(
     request: Omit<Commit, "jobs"> & {
       readonly jobs?: readonly UncheckedJob<Name>[] | undefined;
       readonly result?: Result | undefined;
     },
   ): Promise<Committed & EndsHandler<false>>;
-  /** Without its `result`, a commit cannot stand for the handler's. */
-  commit(request?: Commit<Queues> & { readonly result?: Result | undefined }): Promise<Committed & EndsHandler<false>>;
+  /** A handler whose result has a type may return the commit in its place, but only if the commit has a `result`. */
+  commit(
+    request?: Commit<Queues> & {
+      /** The job's result, which `jobs.result` gives. */
+      readonly result?: Result | undefined;
+    },
+  ): Promise<Committed & EndsHandler<false>>;
 }
 
 /**
@@ -233,9 +246,8 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
   /** Whether the handler is being replayed only to declare its undos. */
   readonly isUndoing: boolean;
   /**
-   * A step whose tries each have a time limit, and fail with `Timeout` after it. The limit also applies to each try of
-   * `undo`. `signal` aborts at the limit, and whenever `job.signal` aborts. If `run` ignores its signal, the step's
-   * next try waits up to five minutes for it to end.
+   * With `timeLimitMs`, `run` gets `{ signal }`, and so does `undo` after the result. The signal aborts at the limit,
+   * and whenever `job.signal` aborts. If `run` ignores it, the step's next try waits up to five minutes for `run`.
    */
   step<Value>(
     name: string,
@@ -252,13 +264,14 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
    *
    * The result must be plain data within the size limit. Any other result, such as a `Response`, fails the job at once
    * unless you catch the error. Fix the step, and call `jobs.retry`.
+   * @throws a copy of the error of `run`, after its last try
    * @throws {ViewstampError} `Fenced` if the attempt has ended; `InvalidInput` if the name is used twice or the result
    * cannot be stored
    */
   step<Value>(
     name: string,
     run: () => Value | PromiseLike<Value>,
-    options?: StepOptions & UndoOptions<NoInfer<Value>> & { readonly timeLimitMs?: number | undefined },
+    options?: StepOptions & UndoOptions<NoInfer<Value>> & StepTimeLimit,
   ): Promise<Value>;
   /**
    * Adds a job once, and waits like `sleep` for its result. The parent keeps that result even if the child is deleted.
@@ -321,7 +334,7 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
   stream<Value>(
     name: string,
     source: StreamSource<Value>,
-    options?: StepOptions & UndoOptions<NoInfer<Value>[]> & { readonly timeLimitMs?: number | undefined },
+    options?: StepOptions & UndoOptions<NoInfer<Value>[]> & StepTimeLimit,
   ): Promise<Value[]>;
   /**
    * Chooses a branch of a handler that has changed. Resolves to 1 for a job that passed this point before the call

@@ -51,7 +51,7 @@ export interface RunOptions extends RetryPolicy {
   readonly priority?: number | undefined;
   /** Among jobs of the same priority, groups take turns. The jobs without a group take their turns as one group. */
   readonly group?: string | undefined;
-  /** The worker aborts an attempt that takes longer, and reports it as failed. */
+  /** The worker aborts an attempt that takes longer, and reports it as failed. Default: the worker's limit. */
   readonly timeLimitMs?: number | undefined;
   /** Up to ten texts of 1 to 128 characters, by which `list` finds the job. A child does not inherit them. */
   readonly tags?: readonly string[] | undefined;
@@ -93,13 +93,13 @@ export interface QueueLimits {
   readonly groupRate?: { readonly limit: number; readonly perMs: number } | null | undefined;
   /** Like `maxWaiting`, for each group by itself. Children and jobs without a group do not count. */
   readonly groupMaxWaiting?: number | null | undefined;
-  /** As in `RetryPolicy`, for the jobs that do not have their own. */
+  /** The `attempts` of the jobs that do not have their own. */
   readonly attempts?: number | null | undefined;
-  /** As in `RetryPolicy`, for the jobs that do not have their own. */
+  /** The `backoffMs` of the jobs that do not have their own. */
   readonly backoffMs?: number | null | undefined;
-  /** As in `RetryPolicy`, for the jobs that do not have their own. */
+  /** The `maxBackoffMs` of the jobs that do not have their own. */
   readonly maxBackoffMs?: number | null | undefined;
-  /** As in `RetryPolicy`, for the jobs that do not have their own. */
+  /** The `jitter` of the jobs that do not have their own. */
   readonly jitter?: number | null | undefined;
   /**
    * If true, a job that fails its last attempt blocks the later jobs of its key, and retention does not delete it.
@@ -314,9 +314,15 @@ export interface JobInfo<Data = unknown, Result = unknown> extends JobRef {
   readonly isDropped?: true;
   /** How many steps a failed job had finished. It takes the place of `steps` and `timeline` when they are dropped. */
   readonly finishedSteps?: number;
-  /** As in `AddInput`. */
+  /**
+   * As in `AddInput`.
+   * @internal
+   */
   readonly buffers?: string;
-  /** The same for `result`. */
+  /**
+   * The same for `result`.
+   * @internal
+   */
   readonly resultBuffers?: string;
 }
 
@@ -529,9 +535,12 @@ export interface ScheduleInfo extends ScheduleSpec {
   readonly nextAt: number;
   /** The last slot that gave a job. */
   readonly lastSlot: number | undefined;
-  /** The call that declared it last. It is missing if that was before version 6 of the machine. */
+  /** The call that declared it last. A schedule in old data may lack this. */
   readonly madeBy?: "setSchedules" | "schedule" | undefined;
-  /** As in `AddInput`. */
+  /**
+   * As in `AddInput`.
+   * @internal
+   */
   readonly buffers?: string | undefined;
 }
 

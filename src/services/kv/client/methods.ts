@@ -24,7 +24,7 @@ export interface KvMethods {
    *
    * @example
    * ```ts
-   * for await (const batch of client.watch({ prefix: "config/" })) {
+   * for await (const batch of app.kv.watch({ prefix: "config/" })) {
    *   console.log(batch.type === "snapshot" ? batch.entries : batch.changes);
    * }
    * ```
@@ -39,7 +39,7 @@ export interface KvMethods {
    *
    * @example
    * ```ts
-   * const flags = await client.mirror({ prefix: "flags/", maxStaleMs: 5000 });
+   * const flags = await app.kv.mirror({ prefix: "flags/", maxStaleMs: 5000 });
    * if (flags.get("flags/new-checkout")?.value === "on") console.log("enabled");
    * ```
    */
@@ -52,7 +52,7 @@ export interface KvMethods {
    *
    * @example
    * ```ts
-   * const registration = await client.register({ key: "services/api/1", value: "10.0.0.5:8080" });
+   * const registration = await app.kv.register({ key: "services/api/1", value: "10.0.0.5:8080" });
    * await registration.close();
    * ```
    */

@@ -57,6 +57,8 @@ export interface LockCloseOptions {
   /** How many milliseconds `close` waits for callbacks. Default 8000, because Docker kills a process after 10 s. */
   readonly graceMs?: number | undefined;
   /**
+   * What happens to the locks whose callbacks are still running.
+   *
    * - `"finish"`, the default: callbacks that have never used `signal` or `assertHeld` finish before the signals abort.
    * - `"abort"`, or `true`: the signals abort at once.
    * - `"release"`, or `false`: the locks are released at once, even under running callbacks.
@@ -246,8 +248,9 @@ export class LockClient {
    * });
    * ```
    *
-   * @throws the errors of `request`; {TypeError} unless `names` is a non-empty array; {ViewstampError} `InvalidInput`
-   * for more than 64 names
+   * @throws the errors of `request`
+   * @throws {TypeError} unless `names` is a non-empty array
+   * @throws {ViewstampError} `InvalidInput` for more than 64 names
    */
   requestAll<T>(names: readonly string[], callback: LockCallback<T, LockGroup>): Promise<Awaited<T>>;
   /** The same, with options. */

@@ -50,7 +50,7 @@ export class Semaphore {
    * await using permit = await uploads.acquire();
    * ```
    *
-   * @throws the errors of `LockClient.acquire`, and {ViewstampError} `InvalidOptions` if the semaphore is in use with
+   * @throws the errors of `locks.acquire`, and {ViewstampError} `InvalidOptions` if the semaphore is in use with
    * another number of permits
    */
   acquire(options?: PermitOptions & { readonly ifAvailable?: false }): Promise<AcquiredLock>;
@@ -62,7 +62,7 @@ export class Semaphore {
 
   /**
    * Waits for a permit, runs the callback, and releases the permit when the callback's result settles. Resolves with
-   * that result, as `LockClient.request` does.
+   * that result, as `locks.request` does.
    *
    * @example
    * ```ts

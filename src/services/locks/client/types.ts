@@ -112,8 +112,8 @@ export interface AcquiredLock extends Lock {
    * Releases the lock, and resolves once other clients can acquire it. Does nothing if the lock is already released or
    * lost.
    *
-   * A lock that this client takes many times in quick succession stays cached for a moment (see `CacheOptions`). After
-   * such a loop, `close` the client before calling `process.exit`.
+   * A lock that this client takes many times in quick succession stays cached for a moment. After such a loop,
+   * `close` the client before calling `process.exit`.
    */
   release(): Promise<void>;
   /** Calls `release`, for `await using`. After `maxHoldMs`, it leaves a lock with `lockDelayMs` to that delay. */
