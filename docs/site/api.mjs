@@ -105,7 +105,8 @@ export async function writeApi() {
     `# API reference
 
 Most programs call \`open\`, and reach everything else through the \`App\` that it returns. These pages are generated from the comments that your
-editor shows. [Low-level](low-level.md) and [internal](internal.md) names are listed apart.
+editor shows. The manual has one page for each handle: [a machine's client](/docs/reference/client.md), [\`Table\`](/docs/reference/table.md), [\`locks\`](/docs/reference/locks.md), [\`kv\`](/docs/reference/kv.md), [\`jobs\`](/docs/reference/jobs.md) and [\`job\`](/docs/reference/job.md).
+[Low-level](low-level.md) and [internal](internal.md) names are listed apart.
 ${topics.map(({ title, names }) => section(title, names)).join("")}`,
   );
   writePage(

@@ -27,7 +27,12 @@ export const searchOptions = {
   prefix: true,
   boost: { title: 4, text: 2, titles: 1 },
   // A guide answers more questions than a type or a page of the internals that has the same word.
-  boostDocument: (id) => (id.includes("/docs/guides/") ? 1.5 : /\/docs\/(?!internals)/.test(id) ? 1 : 0.2),
+  boostDocument: (id) =>
+    id.includes("/docs/guides/")
+      ? 1.5
+      : /\/docs\/(?!internals|reference\/(client|table|locks|kv|jobs?)\.)/.test(id)
+        ? 1
+        : 0.2,
 };
 
 /** A message for each search that does not have its page among the first hits. */

@@ -59,7 +59,6 @@ const CLAIMS = {
     says`| closeMs | ${clientDefault("closeMs")} |`,
     says`| owner | "" | …up to ${locks("MAX_OWNER_LENGTH")} characters`,
     says`fails or takes ${src("kernel/client/connection/authentication")("FETCH_TIMEOUT_MS")}.`,
-    says`a string of 1 to ${src("kernel/protocol/subject")("MAX_SUBJECT_LENGTH")} characters`,
     says`| cache.minReuses | ${lockCache("minReuses")} |`,
     says`| cache.idleMs | ${lockCache("idleMs")} |`,
     says`| cache.size | ${lockCache("size")} |`,
@@ -78,6 +77,11 @@ const CLAIMS = {
     says`| closeTimeoutMs | ${webSocket("closeTimeoutMs")} |`,
     says`| probeMs | ${webSocket("probeMs")} |`,
     says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
+  ],
+  "reference/client": [says`It has 1 to ${src("kernel/protocol/subject")("MAX_SUBJECT_LENGTH")} characters`],
+  "reference/kv": [
+    says`Any string of up to ${kv("MAX_KEY_LENGTH")} characters`,
+    says`A string of up to ${kv("MAX_VALUE_BYTES") / 2} characters, or up to ${kv("MAX_VALUE_BYTES")} of bytes`,
   ],
   "reference/limits": [
     says`running jobs | They have used a reserve of ${WORK_RESERVE.share} above`,

@@ -2,6 +2,7 @@
 
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { ORIGIN } from "../../scripts/reference-pages.ts";
 import { RELEASE_NAMES } from "../compat/release.ts";
 import { markdownPages } from "./pages.ts";
 import { readFile } from "./source.ts";
@@ -60,8 +61,8 @@ test("the README has at most 1,000 words", () => {
   assert.ok(words <= 1000, `it has ${words}`);
 });
 
-test("the pages under docs have at most 94,924 words", () => {
-  const words = wordsIn(docs);
+test("the written pages under docs have at most 94,924 words", () => {
+  const words = wordsIn(docs.filter((page) => !readFile(page).includes(ORIGIN)));
   assert.ok(words <= 94_924, `they have ${words}`);
 });
 
