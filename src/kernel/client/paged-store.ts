@@ -151,7 +151,7 @@ class List {
     const old = this.#snapshot;
     if (anchor === undefined || pages.includes(undefined)) this.#whole = undefined;
     else if (!isCut) {
-      // A patch may look for a row that the view has by its identity, whichever page holds it by now.
+      // A patch may look for a row that the view has by its identity, whichever page has it by now.
       const known = patches.length === 0 ? old.value : this.#whole?.items;
       const items = pages.flatMap((page) => page!.items);
       this.#whole = { items: withPartsOf(known, items) as unknown[], next: pages.at(-1)!.next };

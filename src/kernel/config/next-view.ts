@@ -151,7 +151,7 @@ function shrink(situation: Situation, members: readonly Member[]): View | undefi
 
 /**
  * The same members with the proposer as primary, for when a shrink would leave too few. It is safe without answers from
- * the other members: each holds everything committed so far, and the view cannot become active while one is missing.
+ * the other members: each has everything committed so far, and the view cannot become active while one is missing.
  */
 function takeOver(situation: Situation): View | undefined {
   const { view, self, intent, leads } = situation;

@@ -58,7 +58,7 @@ export class Pace {
   }
 
   /**
-   * The mean of this interval's samples, each weighted by its length. A long stall holds up every write that arrives
+   * The mean of this interval's samples, each weighted by its length. A long stall delays every write that arrives
    * during it, so a plain mean would hide a lossy link behind its many fast acknowledgements.
    */
   get meanMs(): number {

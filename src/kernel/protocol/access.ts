@@ -67,7 +67,7 @@ export interface CallAccess {
   };
 }
 
-/** The versions that this node holds back, and to which the cluster therefore cannot switch. */
+/** The versions that this node has on hold, and to which the cluster therefore cannot switch. */
 export interface HeldVersions {
   /** The machine's last version that is not on hold, or `Infinity`. `undefined` on a node that is not a member. */
   limitOf(machine: string): number | undefined;

@@ -92,7 +92,7 @@ export type ErrorCode =
   | "Closed"
   /** A membership change was refused. */
   | "ChangeRefused"
-  /** An invariant does not hold. This is a bug in viewstamp. The replica has stopped. */
+  /** An invariant is broken. This is a bug in viewstamp. The replica has stopped. */
   | "Internal";
 
 /** These quote an error of the program's own code, which may well have several lines. */

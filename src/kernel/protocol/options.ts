@@ -144,7 +144,7 @@ export interface TuningOptions {
   readonly acceptResultsThrough?: number | undefined;
   /**
    * How long a switch to newer machine versions waits, from a build's first start on the data. Until the switch, the
-   * deploy can be rolled back. 0 switches at once, and `Infinity` never. If set, it also holds your own machines.
+   * deploy can be rolled back. 0 switches at once, and `Infinity` never. If set, it also delays your own machines.
    *
    * The wait keeps running while a node is stopped. It begins again after a rollback, a restore, a recovery, the
    * addition of an empty node, or a deploy of newer versions. A new cluster does not wait. If a node is missing when

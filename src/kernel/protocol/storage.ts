@@ -145,7 +145,7 @@ export interface Storage {
   ): void;
   /**
    * Whether it is certain that no other process has taken over the data. The node asks before it sends messages. After
-   * `false` it holds them back, and the storage calls the newest `resume` when it is worth asking again. Only a storage
+   * `false` it delays them, and the storage calls the newest `resume` when it is worth asking again. Only a storage
    * whose lock can expire needs this method.
    *
    * For example, a storage in a database can lose its lock when its connection breaks. Without this method, a node that

@@ -26,7 +26,7 @@ export interface Connection {
   /**
    * Queues a frame. Frames sent before `opened`, or after `close` or `closed`, are dropped. The sender must not change
    * the bytes afterwards, but may send them on other connections too. A frame may be a view of a larger buffer that
-   * holds frames of other connections, so a transport must not send or transfer `frame.buffer`.
+   * contains frames of other connections, so a transport must not send or transfer `frame.buffer`.
    */
   send(frame: Uint8Array): void;
   /**

@@ -57,7 +57,7 @@ export function closeDown({ environment, leave, listener, store, waitsForStore }
     if (left) return;
     left = true;
     leaveTimer.cancel();
-    // A listener that fails to close does not hold up the shutdown.
+    // A listener that fails to close does not delay the shutdown.
     if (listener === undefined) closed();
     else listener.close().then(closed, closed);
   };

@@ -112,7 +112,7 @@ export function blockOf(content: Uint8Array, id: FileId, offset: number, waterma
   return block;
 }
 
-/** `more`: the block is `bytes` long, and the buffer holds only a part of it. */
+/** `more`: the block is `bytes` long, and the buffer has only a part of it. */
 export type Parsed =
   | { readonly type: "block"; readonly content: Uint8Array; readonly watermark: number; readonly bytes: number }
   | { readonly type: "more"; readonly bytes: number }

@@ -31,7 +31,7 @@ import type { Run } from "../protocol/messages.ts";
 import type { DurableMachines, StorageRecord } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, View, Viewstamp } from "../protocol/view.ts";
 
-/** Refers to the newest snapshot: the file with this number and id holds the state at `at`. */
+/** Refers to the newest snapshot: the file with this number and id contains the state at `at`. */
 export interface SnapshotRef {
   readonly number: number;
   readonly id: string;

@@ -134,7 +134,7 @@ export class StoredState {
     this.#closed = [...this.#closed, { number, holdsThrough: this.#shape.end.seqno }];
   }
 
-  /** The oldest closed segments that hold no needed entry. */
+  /** The oldest closed segments that contain no needed entry. */
   get obsoleteSegments(): readonly number[] {
     const first = this.#closed.findIndex(({ holdsThrough }) => holdsThrough > this.#shape.base.seqno);
     const obsolete = first < 0 ? this.#closed : this.#closed.slice(0, first);

@@ -72,7 +72,7 @@ export function* readWatermark(disk: DiskReader, { watermarks, bytesOf }: Invent
   return undefined;
 }
 
-/** The block has a constant length. Its header's watermark field holds the segment's durable length. */
+/** The block has a constant length. Its header's watermark field has the segment's durable length. */
 function blockAround({ number, id, bytes }: Watermark, fileId: FileId): Uint8Array {
   const block = pool.take(BLOCK_HEAD_BYTES + 8 + ID_BYTES);
   putF64(block, BLOCK_HEAD_BYTES, number);

@@ -139,7 +139,7 @@ export let treeOf: <Key, Value>(map: VersionedMap<Key, Value>) => Tree<Key, Valu
 /** Not a private member, because a machine and its node may have loaded different copies of this package. */
 const RECORD: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.VersionedMap.record");
 
-/** Whether the value is a `VersionedMap` and nothing more. A subclass or a further field would hold further state. */
+/** Whether the value is a `VersionedMap` and nothing more. A subclass or a further field would add further state. */
 export function isBareMap(value: unknown): value is VersionedMap<unknown, unknown> {
   if (typeof value !== "object" || value === null || !(RECORD in value)) return false;
   return Object.hasOwn(Object.getPrototypeOf(value) ?? {}, RECORD) && Reflect.ownKeys(value).length === 0;
@@ -308,7 +308,7 @@ export class VersionedMap<Key, Value> {
     const leaf = this.#leafOf(key);
     const index = this.#rank(leaf.keys, key) - 1;
     if (!this.#isAt(leaf, index, key)) return false;
-    // With an order of its own, a map may hold another key that is equal to this one.
+    // With an order of its own, a map may contain another key that is equal to this one.
     const [storedKey, value] = [leaf.keys[index]!, leaf.values[index]!];
     this.#recording?.inverses.push(() => this.set(storedKey, value));
     return true;

@@ -120,7 +120,7 @@ export class Addresses {
     known.rejection = rejection;
   }
 
-  /** Records a slow dial. An earlier rejection by that address still holds. */
+  /** Records a slow dial. An earlier rejection by that address still applies. */
   delayed(url: string, reason: string): void {
     const known = this.#known.get(canonicalUrl(url) ?? url);
     if (known !== undefined) known.failure = reason;

@@ -84,7 +84,7 @@ export function normalizeAddress(text: string, option = "cluster"): string {
 }
 
 /**
- * Comes before any parsing, because a password may hold the separators, and errors quote the pieces between them.
+ * Comes before any parsing, because a password may contain the separators, and errors quote the pieces between them.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function refusePassword(addresses: unknown, option: string): void {

@@ -1,6 +1,7 @@
 /**
- * Wraps a client's timers so that all of them can be *demoted* at once, after which they no longer keep the process
- * alive. That includes the timers that are already set.
+ * Wraps a client's timers so that all of them, even those that are already set, can be *demoted* at once. They then no
+ * longer keep the process alive, so a closing client can go on renewing its session without delaying the program's
+ * exit.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";

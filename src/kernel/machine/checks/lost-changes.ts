@@ -163,8 +163,8 @@ export function refuseLoss(state: object, table: object): void {
 }
 
 /**
- * A row such as `{ before: account }` holds parts of a row that was read. If that one is stored later, the changes to
- * those parts were meant for it, and are not lost.
+ * A row such as `{ before: account }` contains parts of a row that was read. If that one is stored later, the changes
+ * to those parts were meant for it, and are not lost.
  */
 export function hasOwnChange({ row, stored }: StoredRow, isStoredLater: (part: object) => boolean): boolean {
   const withOldParts = (value: unknown, old: unknown, levels: number): unknown => {

@@ -63,7 +63,7 @@ class Copy implements TrapListener {
   readonly #touched: TouchedCopies;
   readonly table: TableUse;
   readonly key: Key;
-  /** What the handler holds. */
+  /** The object that the handler has. */
   row: object;
   /** The object that was read, behind any traps. */
   decoded: object | undefined;
@@ -73,7 +73,7 @@ class Copy implements TrapListener {
   /** The time of that read or write. Time counts the handler's reads and writes. */
   at: number;
   wasStored = false;
-  /** The generation of `TouchedCopies` that holds it; 0 if none does. */
+  /** The generation of `TouchedCopies` that contains it; 0 if none does. */
   generation = 0;
   /** Whether `table.unstored` counts it. */
   isCounted = false;

@@ -94,7 +94,7 @@ export class IndexDrafts {
     }
   }
 
-  /** Ends a trial. A draft that follows no table is dropped, because it would hold a second copy of the rows. */
+  /** Ends a trial. A draft that follows no table is dropped, because it would retain a second copy of the rows. */
   tried(version: number): void {
     const following = this.#drafts.filter(({ follows }) => follows !== undefined);
     this.#trial = { version, isCovered: following.length === this.#drafts.length };

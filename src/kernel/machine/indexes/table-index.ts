@@ -144,7 +144,7 @@ export function contradiction(name: string, key: Key): TypeError {
   );
 }
 
-/** The tag also holds for a function of another realm. */
+/** The tag is also right for a function of another realm. */
 export function isGenerator(partsOf: IndexFunction): boolean {
   return (partsOf as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag] === "GeneratorFunction";
 }

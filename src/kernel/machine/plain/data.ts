@@ -104,7 +104,7 @@ export interface Copying {
   /** `undefined` for an object that is kept. */
   readonly kindOf?: (source: object) => Kind | undefined;
   readonly shellOf?: (source: object, kind: Kind) => object;
-  /** Copies an object once for each place that holds it, as the codec does, and keeps what is too deep for that. */
+  /** Copies an object once for each place that refers to it, as the codec does, and keeps what is too deep for that. */
   readonly asTree?: boolean;
   readonly keepsHoles?: boolean;
 }

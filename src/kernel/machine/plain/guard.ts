@@ -142,7 +142,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return run!;
   }
 
-  /** What the handler gets for a value that this object holds under `key`. */
+  /** What the handler gets for a value that this object has under `key`. */
   show(value: unknown, key: unknown): unknown {
     if (!(value instanceof Guard)) return value;
     return this.isOpen ? value.read(this, key) : value.shown;
@@ -195,7 +195,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return place!;
   }
 
-  /** The running handler has taken its copy of the bytes that this object holds under `key`. */
+  /** The running handler has taken its copy of the bytes that this object has under `key`. */
   showsCopy(_bytes: Guard, _key: unknown): void {}
 
   /** Takes back what a transaction that is not committed has done outside its draft. */
@@ -204,7 +204,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   /** Forgets the transaction. It may be called more than once. */
   release(): void {
     this.draft = undefined;
-    // The place of the last read may leave the state while another place holds the object.
+    // The place of the last read may leave the state while another place refers to the object.
     if (this.isShared) this.parent = this.key = undefined;
   }
 }

@@ -54,7 +54,7 @@ export function visitSparse(array: SparseArray, name: Skipping, visit: Visit): u
   return mapped;
 }
 
-/** `from` holds the optional second argument of the native method. */
+/** `from` contains the optional second argument of the native method. */
 export function searchSparse(
   base: readonly unknown[],
   name: "includes" | "indexOf" | "lastIndexOf",

@@ -153,7 +153,7 @@ export class Transaction implements Run {
     return digest;
   }
 
-  /** Returns a digest of what was written. @throws if a snapshot could not hold that, and then commits nothing */
+  /** Returns a digest of what was written. @throws if a snapshot could not store that, and then commits nothing */
   commit(): number {
     if (!isRunning(this)) throw new TypeError("a handler must not call into its node");
     const prepared: Guard[] = [];

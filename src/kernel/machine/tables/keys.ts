@@ -66,7 +66,7 @@ function compareUnequal(a: Key, b: Key): number {
   return typeof a < typeof b ? -1 : 1;
 }
 
-/** -0 becomes 0. The codec refuses a bigint that no snapshot could hold, and detaches a substring from its source. */
+/** -0 becomes 0. The codec refuses a bigint that no snapshot could store, and detaches a substring from its source. */
 export function ownKey(key: Key): Key {
   if (typeof key === "object") return key.map(ownKey) as KeyPart[];
   if (typeof key === "number") return key + 0;

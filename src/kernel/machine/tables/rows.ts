@@ -154,7 +154,9 @@ export class Rows {
     return old !== undefined;
   }
 
-  /** Adds a row to `free` rows. The key must be new, and is kept without a copy. This is fastest in ascending order. */
+  /**
+   * Adds a row to `free` rows. The key must be new, and is stored without a copy. This is fastest in ascending order.
+   */
   load(key: Key, row: Packed): void {
     if (this.size === 0) this.#contents = emptyContents(kindOfKey(key));
     append(this.#contents.map, key, row);

@@ -52,7 +52,7 @@ export type IndexSource = (table: string, index: IndexDefinition) => BuiltIndex 
 /** What follows if a build meets a row for which the function fails. */
 export type OnFailure = "throws" | "unreadable";
 
-/** The rows of a table, or the hidden table that holds one of its indexes. */
+/** The rows of a table, or the hidden table that stores one of its indexes. */
 export interface StoredTable {
   /** The table's field. */
   readonly name: string;
@@ -66,7 +66,7 @@ export interface TableField {
   readonly rows: Rows;
 }
 
-/** The fields that hold a table. Runs no getter, because a state without tables may have any. */
+/** The fields that are tables. Runs no getter, because a state without tables may have any. */
 export function tableNames(state: object): readonly string[] {
   if (Symbol.iterator in state) return [];
   return Object.keys(state).filter((name) => rowsOf(Object.getOwnPropertyDescriptor(state, name)?.value) !== undefined);

@@ -142,11 +142,11 @@ export class Table<Key extends string | number | bigint | readonly (string | num
       [Symbol.for("nodejs.util.inspect.custom")]: { value: asMap },
     });
     if (source === undefined) for (const [key, row] of entries) this.set(key, row);
-    // No snapshot would hold what `table[key] = row` stores.
+    // No snapshot would contain what `table[key] = row` stores.
     Object.preventExtensions(this);
   }
 
-  /** Makes `instanceof` hold for a table of any copy of this package, such as that in the node's thread. */
+  /** Makes `instanceof` true for a table of any copy of this package, such as that in the node's thread. */
   static [Symbol.hasInstance](value: unknown): boolean {
     return rowsOf(value) !== undefined;
   }

@@ -319,7 +319,7 @@ export class Reader {
     throw badMessage("a number beyond 2^53 - 1");
   }
 
-  /** Reads a count of items, and checks that the remaining bytes can hold that many items of `minItemBytes` each. */
+  /** Reads a count of items, and checks that the remaining bytes can contain that many items of `minItemBytes` each. */
   count(minItemBytes = 1): number {
     const count = this.varuint();
     if (count * minItemBytes > this.left) throw badMessage(`${count} items announced, ${this.left} bytes left`);

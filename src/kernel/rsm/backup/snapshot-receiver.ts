@@ -61,7 +61,7 @@ export class SnapshotReceiver {
   #vid = 0;
   #primary: NodeId = "";
   /**
-   * This learner has promised to hold the log through this seqno, so it must not install a snapshot that ends earlier.
+   * This learner has promised to store the log through this seqno, so it must not install a snapshot that ends earlier.
    */
   #promisedSeqno = 0;
   #receiving: Receiving | undefined;

@@ -110,7 +110,7 @@ export class Groups<Member> {
 
   /**
    * Replaces all groups of a query, after an execution has shown that they must share otherwise. Returns the new group
-   * of that run's caller, and the members of the old groups, which are now in none.
+   * of that execution's caller, and the members of the old groups, which are now in none.
    */
   regroup(ran: Group<Member>, sharing: Sharing): { group: Group<Member>; members: readonly Member[] } {
     const family: Family<Member> = { ...ran.family, sharing, groups: new Map() };

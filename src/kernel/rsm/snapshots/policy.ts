@@ -48,7 +48,7 @@ export class SnapshotPolicy {
   /** The largest size of the state since it last counted as shrunk. */
   #peakBytes: number;
   #nearPeakAt: number | undefined;
-  /** The log through this seqno holds much deleted data, so it is dropped as soon as a snapshot covers it. */
+  /** The log through this seqno contains much deleted data, so it is dropped as soon as a snapshot covers it. */
   shrunkAt = 0;
   /** The size of the entries executed since the newest snapshot, or since a later attempt that failed. */
   #sinceSnapshot = 0;
@@ -225,7 +225,7 @@ export class SnapshotPolicy {
   }
 
   /**
-   * Every replica fails at the same seqno, so stopping would stop the cluster. The log still holds everything, and the
+   * Every replica fails at the same seqno, so stopping would stop the cluster. The log still has everything, and the
    * next attempt comes once it has grown by another interval.
    */
   failed(reason: string): void {
