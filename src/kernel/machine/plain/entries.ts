@@ -174,13 +174,8 @@ export class Entries<Base extends object> implements WaitingChanges {
     this.#appended?.forEach(visit);
   }
 
-<<<<<<< HEAD
-  /** `onSet` gets each entry as the base now holds it. */
-  apply(run: Run, onSet?: (key: unknown, value: unknown) => void): void {
-=======
   /** `onSet` gets each entry as the base now has it. */
-  apply(transaction: ActiveTransaction, onSet?: (key: unknown, value: unknown) => void): void {
->>>>>>> da2309af (kernel: leave the verb hold to locks in comments)
+  apply(run: Run, onSet?: (key: unknown, value: unknown) => void): void {
     const write: Visit = (value, key) => {
       if (value === DELETED) return this.#storage.delete(this.#base, key);
       const ownKey = run.adopted(key);
