@@ -1,5 +1,5 @@
 /**
- * A node without a secret may be reachable only from its own machine, unless `allowAnonymous` is set.
+ * Refuses to start a node that other machines could reach without a secret, unless `allowAnonymous` is set.
  *
  * A data directory records that its node ran with a secret, so that a forgotten variable cannot open the node's port to
  * everyone. A backup carries the record into the restored directories. A user's own storage has none.

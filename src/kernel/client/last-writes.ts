@@ -1,5 +1,6 @@
 /**
- * The step of every `close` in which the client refuses new calls, and sends the writes that it has accepted.
+ * Implements the first step of closing a client: it refuses new calls, and waits a limited time for the writes that the
+ * application has already started.
  * @module
  */
 import type { ClientCore } from "./contract.ts";

@@ -1,6 +1,7 @@
 /**
- * What a built-in machine tells the client's core about its calls. The core knows no machine by name: whatever starts a
- * client passes one such object for each service. It applies to every machine of that name, listed or not.
+ * Defines `ClientService`, by which a built-in service tells a client about its machine's calls, such as which of them
+ * depend on the session. The client itself knows no machine by name: the code that starts it passes one such object for
+ * each service. It applies to every machine of that name, whether or not the client has listed it.
  * @module
  */
 

@@ -1,5 +1,5 @@
 /**
- * The errors that users see. Each has a stable `code` for programs and a message for people.
+ * Defines the errors that users see. Each has a stable `code` for programs, and a message for people.
  * @module
  */
 import { brand } from "../util/brand.ts";

@@ -1,5 +1,6 @@
 /**
- * How much of the quota a state takes, and how much is free (docs/internals/resources.md). Free quota is in bytes of heap.
+ * Computes how much of its memory quota a state takes, and how much is free (docs/internals/resources.md). The quota is
+ * in bytes of heap, and data that lies outside the heap counts for less.
  * @module
  */
 import type { Reserve } from "../protocol/access.ts";

@@ -1,6 +1,7 @@
 /**
- * Orders writes and messages. The writes of one event-loop iteration go to the storage as one batch, and a message
- * leaves only after the writes that it depends on are durable.
+ * Batches a node's disk writes, and delays each outgoing message until the writes that it depends on are durable. A
+ * Paxos promise, for example, must not leave before it is stored. The writes of one event-loop iteration go to the
+ * storage as one batch.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,6 +1,7 @@
 /**
- * Retains a single node's previous snapshot and the log after it, so that a forced recovery can rebuild a corrupt
- * newest snapshot. The files are renamed, so no start reads them or depends on them (docs/internals/storage.md).
+ * Retains the previous snapshot, and the log after it, on a node that has no peers. If the newest snapshot becomes
+ * corrupt, `viewstamp recover` can rebuild the state from them. The files are renamed, so a normal start never reads
+ * them (docs/internals/storage.md).
  * @module
  */
 

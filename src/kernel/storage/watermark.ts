@@ -1,6 +1,7 @@
 /**
- * The watermark file records how much of the log was durable at the last acknowledgement. It is separate from the log
- * because a segment that was truncated, zeroed at its end or replaced by an older copy looks intact from within.
+ * Reads and writes the *watermark* file, which records how much of the log was durable at the last acknowledgement. A
+ * start uses it to detect lost data: a log file that was truncated, zeroed at its end or replaced by an older copy
+ * looks intact from within.
  *
  * The file is overwritten in place after each sync of the log, and is not synced itself. So it is never ahead of the
  * durable log. It is exact after a kill, and may lag after a power loss. If it is unreadable, the watermarks in the

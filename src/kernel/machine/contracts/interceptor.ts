@@ -1,5 +1,7 @@
 /**
- * Lets `Services.intercept` stand in front of all machines, so that it can call them and see their notices.
+ * Defines `Executor`, the interface through which calls reach the machines' handlers. A service can wrap it, and so
+ * handle its own calls, call other machines, and see their notices. The HTTP API and commits across machines work this
+ * way.
  * @module
  */
 import type { CallAccess } from "../../protocol/access.ts";

@@ -1,6 +1,7 @@
 /**
- * How the built-in machines take part in a log entry that changes several machines
- * (docs/internals/lock-protocol.md#commits-across-machines).
+ * Lets one log entry change several built-in machines atomically, for example to write a key and release a lock
+ * (docs/internals/lock-protocol.md#commits-across-machines). Each machine that takes part offers its *operations*,
+ * which the service that executes the entry calls.
  * @module
  */
 

@@ -1,6 +1,8 @@
 /**
- * How a call of a built-in machine changes if users' machines have taken the version numbers above its own: by feature
- * level (docs/internals/machines.md#revisions-of-a-built-in-call).
+ * Lets a built-in call change its behaviour without a new version of its machine
+ * (docs/internals/machines.md#revisions-of-a-built-in-call). Users' machines that extend a built-in one have taken the
+ * version numbers above it. So such a call has several *revisions*, and the cluster's feature level, its overall
+ * version, selects one.
  * @module
  */
 import type { Parts, Revision } from "../definitions/parts.ts";

@@ -1,5 +1,6 @@
 /**
- * Catches and reports the exceptions of one machine's code.
+ * Catches the exceptions of one machine's code, so that a user's bug cannot stop the node, and reports them to the
+ * node's log.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

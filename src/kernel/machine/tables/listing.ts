@@ -1,6 +1,7 @@
 /**
- * Answers an operator's queries about the machines' tables. They are addressed to the system machine, and so need the
- * admin right. They change nothing, so any node that knows them answers, whatever the feature level.
+ * Answers the two queries with which the CLI and the dashboard browse the machines' tables: `tables` and `rows`. They
+ * are addressed to the internal machine `~system`, and so need the admin right. They change nothing, so any node that
+ * knows them answers, even during an upgrade.
  * @module
  */
 import * as v from "valibot";

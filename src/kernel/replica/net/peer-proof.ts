@@ -1,5 +1,5 @@
 /**
- * How two nodes prove to each other that they know the secret, without sending it.
+ * Lets two nodes prove to each other that they know the cluster's secret, without sending it.
  *
  * ```text
  * dialer   -> listener   hello, with the dialer's nonce

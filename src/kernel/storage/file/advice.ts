@@ -1,5 +1,5 @@
 /**
- * Error messages for a data directory that cannot be used.
+ * Words the errors for a data directory that cannot be used, and adds advice for each cause, such as a full disk.
  * @module
  */
 
