@@ -19,7 +19,7 @@ export interface PagedSnapshot<Item> extends StoreSnapshot<Item[]> {
   readonly hasMore: boolean;
 }
 
-/** A store whose value is the beginning of a list. Its members work without their object. */
+/** A store whose value is the beginning of a list. Its functions need no `this`, so they can be destructured. */
 export interface PagedStore<Item> extends QueryStore<Item[]> {
   /** See `QueryStore.subscribe`. */
   readonly subscribe: (listener: (snapshot: PagedSnapshot<Item>) => void) => () => void;

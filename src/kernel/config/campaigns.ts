@@ -33,7 +33,7 @@ export interface CampaignsSetup {
 }
 
 /**
- * The back-off after a failed ballot doubles at most this often. With slow disks or distant nodes a ballot takes a
+ * The back-off after a failed ballot doubles at most this many times. With slow disks or distant nodes a ballot takes a
  * second or more.
  */
 const MAX_DOUBLINGS = 7;

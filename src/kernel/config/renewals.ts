@@ -12,7 +12,10 @@ import type { NewestView } from "./newest-view.ts";
 import type { Suspicions } from "./suspicions.ts";
 import { timeout } from "./timeouts.ts";
 
-/** The required uptime doubles, at most this often, each time that the node dies again before it becomes a member. */
+/**
+ * A node must be up for a while before it gets its vote back. That time doubles whenever it dies again before it has
+ * become a member, but at most this many times.
+ */
 const MAX_DOUBLINGS = 6;
 
 export class Renewals {

@@ -11,7 +11,7 @@ import type { View } from "../protocol/view.ts";
 import type { Steps } from "../storage/steps.ts";
 import { storageFailure } from "./failures.ts";
 
-/** The options `id` and `cluster`. `open` may be given neither. */
+/** The node's options `id` and `cluster`, which tell whether it is alone. A caller of `open` may omit both. */
 interface Named {
   readonly id?: string | undefined;
   readonly cluster?: readonly { readonly id?: string | undefined }[] | undefined;
@@ -26,7 +26,10 @@ export class OpenedStorage {
   #phase: "opening" | "open" | "refused" = "opening";
   /** Why the storage was refused, or that another process has taken it over. */
   #error: Error | undefined;
-  /** The whole log. The storage keeps its callbacks for life, so this and `#waiting` are dropped after use. */
+  /**
+   * The stored data, with the whole log. The storage's callbacks refer to this object for as long as the node runs, so
+   * this field and `#waiting` are cleared after use.
+   */
   #durable: DurableState | undefined;
   readonly #waiting: (() => void)[] = [];
   #onLoss: ((error: Error) => void) | undefined;

@@ -31,7 +31,10 @@ export class ProgressRecord {
   readonly #core: Replaying;
   readonly #incarnation: string;
   readonly #written: Done;
-  /** The stored entries of which no result is known. If one has stopped the last process, it is among them. */
+  /**
+   * The stored entries whose results this node has not recorded. If an entry crashed the last process, it is among
+   * them.
+   */
   readonly #unanswered: { readonly after: number; readonly through: number };
   #answered: RecordedResult | undefined;
   #isBehind = false;

@@ -19,7 +19,7 @@ const MAX_RUNS_PER_TURN = 1024;
 
 export class HandlerTurns {
   readonly #time: HandlerTime;
-  /** Only the first may run. Empty while there is time for all. */
+  /** The kinds of work that are taking turns. Only the first may run. Empty while there is time for all. */
   #queue: { readonly kind: WorkKind; spentMs: number; runs: number; hasWorkLeft: boolean }[] = [];
   #spentBeforeRun = 0;
 

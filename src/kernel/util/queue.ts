@@ -1,6 +1,6 @@
 /**
- * A first-in, first-out queue. An array's `shift` moves all remaining items, and a `Map` or `Set` that is used as a
- * queue keeps rebuilding its table.
+ * Implements a first-in, first-out queue in a ring buffer. An array's `shift` moves all remaining items, and a `Map` or
+ * `Set` that is used as a queue rebuilds its table again and again.
  * @module
  */
 

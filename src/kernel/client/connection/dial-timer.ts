@@ -7,9 +7,7 @@ import type { Environment, Timer } from "../../protocol/environment.ts";
 import { backoffMs } from "../../util/backoff.ts";
 import { Backoff, MAX_BACKOFF_MS } from "./backoff.ts";
 
-/**
- * The first this many failed dials in a row are delayed only by `Backoff`. A failover needs no more dials than that.
- */
+/** Up to this many failed dials in a row are delayed only by `Backoff`. A failover needs no more dials than that. */
 const QUICK_DIALS = 6;
 /**
  * Among those, a dial that a known cluster refuses counts only this much, so that they last through a restart of all

@@ -9,7 +9,7 @@ import { unlessThrown } from "../../util/unless-thrown.ts";
 import type { Schema } from "../definitions/definition.ts";
 import { parseInput } from "./input.ts";
 
-/** Each costs a parse. */
+/** Testing one field costs a parse of the whole input. */
 const MAX_TRIED_FIELDS = 32;
 
 /**

@@ -16,7 +16,10 @@ const REFUSED = "the function in allow does not let this user make the call";
 
 const declaring: WeakMap<Version, boolean> = new WeakMap();
 
-/** A call's own property would be copied into a user's wrapper of the call, and the runner would pass that wrapper by. */
+/**
+ * The unguarded handler of each call that has `allow`. A property of the call would be copied into a user's wrapper of
+ * it, and the runner would then skip that wrapper.
+ */
 const handlers: WeakMap<object, object> = new WeakMap();
 
 /** Whether a call of this version or an earlier one has `allow`. A later version cannot open the machine by omission. */

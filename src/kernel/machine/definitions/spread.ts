@@ -8,7 +8,10 @@ import { isIdentity, isUnchanged, versionedInput } from "./call-version.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, ClientParts } from "./definition.ts";
 
-/** Marked here, because a tool that measures coverage would change its source. */
+/**
+ * The default `migrate`. It has a flag, because a coverage tool would change the source by which it could be
+ * recognised.
+ */
 const keepState = /* @__PURE__ */ Object.assign((state: object) => state, { keepsState: true });
 
 /** A spread copies this field too, and so tells which version it was made from. */

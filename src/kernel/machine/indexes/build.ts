@@ -25,7 +25,7 @@ export interface BuiltIndex {
   readonly entries: Rows;
 }
 
-/** Each costs about as much as executing this many bytes of the log. A row's own bytes count too. */
+/** The cost of each kind of work, in bytes of the log that take as long to execute. A row's own bytes count too. */
 const ROW_WORK = 256;
 const ENTRY_WORK = 128;
 const COMPARISON_WORK = 16;

@@ -21,7 +21,7 @@ import { dataOf, forEachContainer, hasHoles, Walk } from "./guarding.ts";
  * outside the heap.
  */
 export const GUARD_BYTES: Overhead = { object: 160, largeObject: 700 };
-/** An entry of a mirror, and the twin of an object in it. */
+/** The memory of an entry in a collection's mirror (`collection-guard.ts`), and of the stand-in for an object in it. */
 const MIRRORED_BYTES = 40;
 const TWIN_BYTES = 32;
 /** An engine allocates the holes of an array only while that takes less than a few hash tables of its items. */

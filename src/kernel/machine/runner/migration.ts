@@ -27,7 +27,10 @@ import { type OnFailure, TableState } from "../tables/table-state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
 
-/** A build that the quota refuses fills the quota for a moment, so it is not repeated for each deleted row. */
+/**
+ * After the quota has refused a new index, it is built again only once the state has shrunk to this share. Each try
+ * fills the quota for a moment, so it must not be repeated for each deleted row.
+ */
 const RETRY_BELOW = 0.99;
 
 /** The state with which the machine is added to a running cluster; `undefined` if `init` fails. */

@@ -16,7 +16,10 @@ export class QueueWait {
   readonly #machine: MachineInstance;
   readonly #tick: Viewstamp;
   readonly #isStillFull: () => boolean;
-  /** Those of a tick that was undone. One that has added its jobs must not run again while the queue is full. */
+  /**
+   * The deadlines of the tick, if it was undone. A tick that has added its jobs must not run again while the queue is
+   * full.
+   */
   readonly #undoneFor: Deadlines | undefined;
   readonly #retries: number;
 

@@ -23,7 +23,8 @@ import type { Key, Rows } from "./rows.ts";
 import { indexesOf, rowsOf, Table } from "./table.ts";
 
 /**
- * Every step copies the fields. The limit decides whether a command succeeds, so a change needs a new feature level.
+ * The most bytes that the fields other than tables may take, because every handler gets a copy of them. The limit
+ * decides whether a command succeeds, so a change needs a new feature level.
  */
 export const MAX_FIELD_BYTES: number = 16 * 1024;
 

@@ -9,7 +9,7 @@ import { builtInName, encodeValue, isBytes, STATE_DEPTH, stepName } from "../../
 import { isBuffer } from "../../util/buffers.ts";
 import { indexesOf } from "../../util/holes.ts";
 
-/** `migrate` runs in a serving node, which must not pause for long. */
+/** Bounds the search, because it also follows `migrate` in a serving node, which must not pause for long. */
 export const MAX_EXAMINED_VALUES = 10_000;
 /** Finding the named fields of an array lists all its indexes. */
 const MAX_LISTED_ITEMS = 256;

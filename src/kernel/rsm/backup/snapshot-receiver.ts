@@ -16,7 +16,7 @@ import type { Uses } from "../components.ts";
 
 type Dependencies = Uses<"log" | "state" | "applier" | "snapshots" | "results">;
 
-/** The wait after a failed transfer doubles at most this often. */
+/** The wait after a failed transfer doubles at most this many times. */
 const MAX_DOUBLINGS = 5;
 
 interface Receiving {

@@ -11,7 +11,7 @@ type Dependencies = Uses<"log" | "state">;
 
 export class InheritedSessions {
   readonly #node: Dependencies;
-  /** The seqnos at which the sessions were opened that the rest of the log ends. */
+  /** The sessions that the unexecuted part of the log ends, by the seqno of their `open` entry. */
   readonly #ending: Set<number> = new Set();
 
   /** Valid until the next entry is appended. */

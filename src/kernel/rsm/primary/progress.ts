@@ -17,7 +17,7 @@ import type { Uses } from "../components.ts";
 import { InFlight } from "./in-flight.ts";
 import { SnapshotTransfer } from "./transfer.ts";
 
-/** The wait between two probes doubles at most this often. */
+/** The wait between two probes doubles at most this many times. */
 const MAX_PROBE_DOUBLINGS = 6;
 
 type ProgressState = "probing" | "snapshotting" | "replicating";

@@ -23,7 +23,10 @@ interface Parts {
   readonly verdicts: Verdicts;
 }
 
-/** Such an entry is sent by itself. It then fills its frame, which the backup's state can keep in place of a copy. */
+/**
+ * An entry of this size is sent by itself. It then fills its frame, which the backup's state can keep in place of a
+ * copy.
+ */
 const LONE_ENTRY_BYTES = 32 * 1024;
 
 /**

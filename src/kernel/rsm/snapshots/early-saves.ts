@@ -30,7 +30,7 @@ export interface Replay {
   readonly entries: number;
 }
 
-/** How the last snapshots went. A snapshot that is due for another reason, and is quick, ends `harmful`. */
+/** How the last snapshots went. `harmful` stops early snapshots, until one that is due for another reason is quick. */
 type Pace = "unknown" | "quick" | "slowOnce" | "harmful";
 
 export class EarlySaves {

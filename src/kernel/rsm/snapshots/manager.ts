@@ -24,7 +24,7 @@ export class SnapshotManager {
   readonly longestPauseMs: Record<StateWork, number>;
   readonly #node: Dependencies;
   readonly #pauses: PauseSaves;
-  /** Under a watcher, what hooks write is saved too. */
+  /** Set if a file watcher restarts this process after each edit. What hooks write is then saved at each pause too. */
   readonly #writePauses: PauseSaves | undefined;
   readonly #early: EarlySaves;
   #newest: SnapshotInfo | undefined;

@@ -61,7 +61,7 @@ export class StateMeter {
   readonly #ownQuota: number | undefined;
   readonly #ownOutsideQuota: number | undefined;
   readonly #peerQuotas: Map<NodeId, Quotas> = new Map();
-  /** That of the last usage. */
+  /** The `outsideWeight` of the last `Usage` that was computed. */
   #outsideWeight = 1;
   #last: Measurement | undefined;
   /** Cached until the next entry or measurement. */

@@ -20,7 +20,10 @@ import { identityOf, ownKernel } from "./owner.ts";
 import { createSmallFile } from "./user.ts";
 
 export interface KernelLock {
-  /** Holders with the same scope exclude each other. `undefined` if that cannot be told, or if nothing is held. */
+  /**
+   * Names the set of processes that this lock excludes: those with the same scope. `undefined` if that cannot be told,
+   * or if nothing is held.
+   */
   readonly scope: string | undefined;
   /** Must be called once, when the holder can no longer answer or write. */
   release(): void;

@@ -37,7 +37,7 @@ export function lockText(owner: Owner, id: string, beat: number): string {
 }
 
 const IN_PLACE = { flag: "r+" };
-/** Twice the trips that a renewal makes through the thread pool. */
+/** The round trips with which the thread pool's speed is tested: twice as many as a renewal makes. */
 const PROBE_TRIPS = 16;
 
 interface Renewal {

@@ -35,7 +35,9 @@ const POLLS_PER_WATCH = 12;
 const FIRST_POLL_MS = 5;
 /** The pause after a try of the kernel's lock grows to this many times what the try took. */
 const MAX_PAUSE_FACTOR = 32;
-/** Bounds the files of a process that is killed during each start. */
+/**
+ * The most files of earlier owners that are retained. A process that is killed during each start would pile them up.
+ */
 const MAX_SEIZED_OWNERS = 16;
 
 /** A lock that is held. */
