@@ -1,7 +1,7 @@
 import { test } from "uvu";
 import { testRollback } from "./rollback.ts";
 
-testRollback("three nodes", { hasFloorData: true });
+testRollback("three nodes");
 testRollback("a shared directory");
 
 test.run();

@@ -18,7 +18,7 @@ import { until } from "../harness/until.ts";
 import { HANG_MS, within } from "../harness/within.ts";
 import { getRuntime, root } from "../runtimes.ts";
 import { buildCheckout, buildRelease, LAST_RELEASE, RELEASES, type Release, type ReleaseName } from "./release.ts";
-import { backupOf, restore, runCli } from "./upgrades.ts";
+import { restore, runCli } from "./upgrades.ts";
 
 const DAY_MS = 86_400_000;
 const [current, previous] = [await buildCheckout(), await buildRelease(LAST_RELEASE)];
@@ -56,13 +56,9 @@ function stop(app: Child, signal: NodeJS.Signals) {
 
 const SHAPES = { "one node": ["a"], "a shared directory": ["a", "a"], "three nodes": ["a", "b", "c"] };
 
-/**
- * On the floor's data the last release begins a hold, which this one finds running. Only three nodes can begin with it.
- */
-export function testRollback(shape: keyof typeof SHAPES, { hasFloorData = false } = {}): void {
+export function testRollback(shape: keyof typeof SHAPES): void {
   const ids = SHAPES[shape];
-  const from = hasFloorData ? `${ROLLBACK_FLOOR.name} through ${LAST_RELEASE}` : LAST_RELEASE;
-  test(`${shape}: nothing acknowledged is lost from ${from} to this release, back, and through the switch`, async () => {
+  test(`${shape}: nothing acknowledged is lost from ${LAST_RELEASE} to this release, back, and through the switch`, async () => {
     const folder = mkdtempSync(join(tmpdir(), "viewstamp-rollback-"));
     const [spare, ...urls] = (await freePorts(4)).map((port) => `ws://127.0.0.1:${port}`);
     const cluster = Object.fromEntries(ids.map((id, at) => [id, urls[at]]));
@@ -92,8 +88,6 @@ export function testRollback(shape: keyof typeof SHAPES, { hasFloorData = false 
       started.push(new Child(label, getRuntime("node"), program, [JSON.stringify({ dist, label, options })]));
       return started.at(-1)!;
     };
-    if (hasFloorData) await restore(previous.cli, backupOf(ROLLBACK_FLOOR.name), cluster, folder);
-    const beganAt = Date.now();
     const apps = ids.map((id) => launch(previous, place(id)));
     const runs = [...apps];
     const facts = (...events: string[]) =>
@@ -125,17 +119,14 @@ export function testRollback(shape: keyof typeof SHAPES, { hasFloorData = false 
     try {
       await Promise.all(apps.map(works));
       const [{ machines }] = await inWholeView();
-      const stored = hasFloorData ? await versionsOf(ROLLBACK_FLOOR.name) : LAST;
-      if (hasFloorData) assert.equal(stored, FLOOR, "the floor has the versions of its release");
-      const isAtFloor = isDeepStrictEqual(stored, FLOOR);
-      const sharesHold = isBehind(stored) && !isBehind(LAST);
+      assert.equal(await versionsOf(ROLLBACK_FLOOR.name), FLOOR, "the floor has the versions of its release");
+      const isAtFloor = isDeepStrictEqual(LAST, FLOOR);
       // If the built-in machines have nothing to switch to, the application's own machine has.
-      if (!isBehind(stored)) changes = { ledgerVersion: 2, upgradeAfterMs: DAY_MS };
+      if (!isBehind(LAST)) changes = { ledgerVersion: 2, upgradeAfterMs: DAY_MS };
 
       const arrivedAt = Date.now();
-      /** Every node has begun its day between these times, or with the last release if that has the same versions. */
-      const assertHeld = async (...times: number[]) => {
-        const [from, to] = sharesHold ? [beganAt, arrivedAt] : times;
+      /** Every node has begun its day between these times. */
+      const assertHeld = async (from: number, to: number) => {
         for (const { hold, machines: now } of await inWholeView()) {
           for (const { name, version } of machines) assert.is(versionOf(now, name), version, name);
           assert.ok(hold);
@@ -162,18 +153,16 @@ export function testRollback(shape: keyof typeof SHAPES, { hasFloorData = false 
       }
 
       await deploy(previous, "SIGKILL");
-      if (sharesHold) await assertHeld();
       const returnedAt = Date.now();
       await deploy(current, "SIGKILL");
       await assertHeld(returnedAt, Date.now());
 
       // The wait ends while the last process runs, if this deploy takes about as long as the one before.
       const deployMs = Date.now() - returnedAt;
-      await deploy(current, "SIGTERM", { upgradeAfterMs: Date.now() + deployMs - (sharesHold ? beganAt : returnedAt) });
+      await deploy(current, "SIGTERM", { upgradeAfterMs: Date.now() + deployMs - returnedAt });
       const isNewest = ({ hold, machines }) => !hold && machines.every(({ version, able }) => version === able.at(-1));
       await until("the switch", async () => (await inWholeView()).every(isNewest), HANG_MS + deployMs);
       await deploy(current, "SIGKILL");
-      if (sharesHold) await deploy(previous, "SIGTERM");
 
       const tokens = facts("acknowledged").flatMap(({ kind, result }) => (kind === "lock" ? result : []));
       assert.is(new Set(tokens).size, tokens.length);
@@ -183,7 +172,7 @@ export function testRollback(shape: keyof typeof SHAPES, { hasFloorData = false 
         [],
       );
       await Promise.all(apps.map((app) => stop(app, "SIGKILL")));
-      if (!sharesHold) assert.is((await next(launch(previous, place("a")), "opened")).code, "WrongMachine");
+      assert.is((await next(launch(previous, place("a")), "opened")).code, "WrongMachine");
     } finally {
       await Promise.all(started.map((app) => stop(app, "SIGKILL")));
       rmSync(folder, { recursive: true, force: true });

@@ -33,7 +33,7 @@ interface Upgrade {
   readonly signal: NodeJS.Signals;
   /** The new nodes keep the data's versions, and are rolled back and upgraded again. Otherwise they switch at once. */
   readonly isHeld: boolean;
-  /** The cluster begins with the backup of this release, so that there is a switch even if the last one has none. */
+  /** The cluster begins with the backup of this release, whose versions the last release then holds. */
   readonly dataOf?: ReleaseName;
   /** The last release first switches that data to its own versions. */
   readonly switchesFirst?: boolean;
@@ -80,7 +80,9 @@ export function testUpgrade({ order, signal, isHeld, dataOf, switchesFirst }: Up
       const held = await (await opened(old.connectLocks(options))).acquire("held throughout");
 
       // Each release's worker serves the other's producer, from before the first restart until after the switch.
-      const jobClients = [await opened(old.connectJobs!(options)), await opened(connectJobs(options))];
+      // This release's can use jobs only once the cluster has made the last release's switch.
+      const connectOther = dataOf && !switchesFirst ? old.connectJobs : connectJobs;
+      const jobClients = [await opened(old.connectJobs(options)), await opened(connectOther(options))];
       const runs: number[] = [];
       for (const [at, jobs] of jobClients.entries())
         jobs.work(`queue${at}`, async (job) => {

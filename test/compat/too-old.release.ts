@@ -39,13 +39,17 @@ test("a refusal has the bytes that 0.2.0 reads", () => {
   assert.equal([...encodeHelloReply(decodeHelloReply(frame))], [...frame]);
 });
 
-virtualTest("a client of a node of 0.2.0 is told to upgrade the node", async () => {
-  const transport = memory(memoryNetwork());
-  const refuse = (connection) => ({ ...IGNORING, received: () => connection.send(frameOf("refusal by 0.2.0")) });
-  await transport.listen("memory://a", refuse);
-  const { message } = await rejection(connect({ cluster: "memory://a", machine: kv, transport }), "WrongProtocol");
-  assert.match(message, "upgrade this node");
-});
+for (const [frame, advice] of [
+  ["refusal by 0.2.0", "upgrade this node"],
+  ["welcome by 0.15.0", "a release before 0.16.0: upgrade the nodes"],
+])
+  virtualTest(`a client that gets a ${frame} is told to upgrade the node`, async () => {
+    const transport = memory(memoryNetwork());
+    const answer = (connection) => ({ ...IGNORING, received: () => connection.send(frameOf(frame)) });
+    await transport.listen("memory://a", answer);
+    const { message } = await rejection(connect({ cluster: "memory://a", machine: kv, transport }), "WrongProtocol");
+    assert.match(message, advice);
+  });
 
 test("a shared directory that 0.12.0 has open is not opened again, and its node's refusal is passed on", async () => {
   using _ = paceClock();

@@ -1,13 +1,11 @@
 // The upgrades and rollbacks that the release check leaves out.
 import { test } from "uvu";
-import { ROLLBACK_FLOOR } from "../../src/kernel/protocol/release.ts";
 import { testRollback } from "./rollback.ts";
 import { testUpgrade } from "./rolling-upgrade.ts";
 
 testRollback("one node");
-testRollback("three nodes");
 testUpgrade({ order: ["a", "c", "b"], signal: "SIGKILL", isHeld: true, dataOf: "0.6.0", switchesFirst: true });
-testUpgrade({ order: ["c", "b", "a"], signal: "SIGKILL", isHeld: true, dataOf: ROLLBACK_FLOOR.name });
+testUpgrade({ order: ["c", "b", "a"], signal: "SIGKILL", isHeld: true });
 testUpgrade({ order: ["b", "a", "c"], signal: "SIGTERM", isHeld: false });
 
 test.run();

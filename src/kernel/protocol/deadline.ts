@@ -11,8 +11,6 @@
  * - The node that gets the change puts these sums into the hello of its client.
  * - The primary refuses a command of that connection with `BUSY` if either of its clocks has reached its sum, or if the
  *   deadline has no sum for its process run.
- *
- * Older releases ignore the deadline, so the page relies on it only from feature level 8.
  * @module
  */
 import type { NodeStatus } from "./client-messages.ts";

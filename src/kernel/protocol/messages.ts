@@ -115,7 +115,7 @@ export interface Leaving {
 }
 
 /**
- * Slow primary -> its successor, from feature level 2: how long its own writes take, and those of the fastest majority.
+ * Slow primary -> its successor: how long its own writes take, and those of the fastest majority.
  */
 export interface Slow {
   readonly type: "slow";
@@ -124,7 +124,7 @@ export interface Slow {
   readonly majorityMs: number;
 }
 
-/** Any node -> the members, from feature level 5: the sender's strikes against a query. 0 if it has now run fast. */
+/** Any node -> the members: the sender's strikes against a query. 0 if it has now run fast. */
 export interface SlowQuery {
   readonly type: "slowQuery";
   /** The fingerprint of the query with its input. */
@@ -314,7 +314,7 @@ export interface Results {
   readonly differs: boolean;
   /** A follower asks for a snapshot that covers this log index. An active primary asks for the follower's `results`. */
   readonly needs: number | undefined;
-  /** A diverged follower asks for the primary's hashes, to find the entry at fault. Older releases ignore it. */
+  /** A diverged follower asks for the primary's hashes, to find the entry at fault. */
   readonly asksHashes?: SeqnoRange | undefined;
   /** The active primary's answer: as many of those hashes as it still has. */
   readonly hashes?: HashRun | undefined;

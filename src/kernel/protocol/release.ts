@@ -5,4 +5,4 @@
 export const VERSION = "0.16.0";
 
 /** Older data switches to these versions at once. Newer ones wait, so that this release can still open the data. */
-export const ROLLBACK_FLOOR = { name: "0.15.0", featureLevel: 7 } as const;
+export const ROLLBACK_FLOOR = { name: "0.16.0", featureLevel: 8 } as const;

@@ -32,10 +32,4 @@ export const COMMIT_SERVICE: ClientService = {
       Object(input);
     return (outcome ?? step) !== undefined || holding?.some(({ release }) => release) === true;
   },
-  rewordings: [
-    [
-      /^(input of commit at \S*tags): the schema's "strict_object" refuses it$/,
-      "$1: this field needs feature level 7; run `viewstamp status` to see what the upgrade waits for",
-    ],
-  ],
 };

@@ -155,14 +155,14 @@ test("on version 5 of the machine every call asks for an upgrade", async () => {
   await rejection(edgeClient({ cluster: cluster.urls }).jobs.counts("q"), "WrongMachine");
 });
 
-test("on version 6, clients and workers are refused and change nothing", async () => {
-  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(6)] });
+test("on version 7, clients and workers are refused and change nothing", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(7)] });
   const api = new Api(cluster.urls[0]!);
   const { id } = await api.ok("POST /v1/jobs/q");
   await using jobs = await connectJobs({ cluster: cluster.urls });
   for (const client of [jobs, edgeClient({ cluster: cluster.urls }).jobs])
     for (const call of [() => client.add("q", 0), () => client.cancelAll("q", "waiting"), () => client.get("q", id)])
-      assert.match((await rejection(call(), "WrongMachine")).message, "needs version 7");
+      assert.match((await rejection(call(), "WrongMachine")).message, "needs version 8");
   const refusal = Promise.withResolvers();
   const worker = jobs.work("q", () => refusal.resolve("the job has run"), { onError: refusal.resolve });
   assert.is((await refusal.promise).code, "WrongMachine");
@@ -171,7 +171,7 @@ test("on version 6, clients and workers are refused and change nothing", async (
   assert.is(await api.ok(`${CALLS}/cancelAll`, { body: { queue: "q", state: "waiting" } }), 1);
 });
 
-test("a command names the version that 0.15.0 gave it, so that a retry finds its stored answer on either release", () => {
+test("a command names the version that 0.16.0 gives it, so that a retry finds its stored answer on either release", () => {
   for (const [name, input, version] of [
     ["add", { queue: "q" }, 6],
     ["add", { queue: "q", tags: ["a"] }, 7],
@@ -179,6 +179,7 @@ test("a command names the version that 0.15.0 gave it, so that a retry finds its
     ["cancelMatching", { queue: "q", state: "waiting" }, 6],
     ["cancelMatching", { queue: "q", state: "waiting", limit: 1 }, 7],
     ["retryMatching", { queue: "q", state: "failed", limit: 1 }, 7],
+    ["retryMatching", { queue: "q", state: "failed", tags: ["a"] }, 8],
     ["configure", { queue: "q", onEnd: "ended" }, 7],
     ["schedule", { name: "s", tags: ["a"] }, 7],
     ["pruneBatch", { queue: "q", state: "done" }, 7],

@@ -10,7 +10,6 @@ import { kv } from "../../../src/services/kv/machine.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";
 import { rejection } from "../../harness/rejection.ts";
 import type { Loose } from "../../services/jobs/support.ts";
-import { jobsVersion } from "../../services/jobs/versions.ts";
 import { afterwards, cleanUp } from "../../transports/recorder.ts";
 import { Api } from "./api.ts";
 import { Cluster } from "./cluster.ts";
@@ -113,11 +112,6 @@ test("the dashboard adds large data, and gives its page the parts", async () => 
   const { dataParts } = await api.ok("POST /ui/api/job", json({ queue: "q", id: "j" }));
   const send = async (_, ref) => fromJson((await api.ok("POST /ui/api/part", json(ref))).part);
   assert.ok((await fetchParts(send, "q", dataParts)) === data);
-});
-
-test("before the switch to version 7, a large value gets a clear refusal", async () => {
-  const { api } = await start({ machines: [jobsVersion(6)] });
-  assert.match((await api.send("POST /v1/jobs/q", { body: { data: text("d") } })).text, "needs version 7");
 });
 
 test.run();

@@ -102,7 +102,7 @@ realTest("no bytes that a client sends give it another subject", async () => {
     assert.equal(await node.position(), before);
     assert.is(resultOf(await eve.command("desk.who", 0)), "eve");
 
-    // A node of 0.15.0 forwards like this.
+    // A node of 0.16.0 forwards like this until it has executed its switch.
     const { security } = await loadPlatform({ secret: SECRET });
     const forwarder = await node.connect(nodeCredential((data) => security.sign("node", data), Date.now()));
     await forwarder.open();

@@ -157,13 +157,13 @@ test("a primary that loses its majority says so, and the live query resumes when
 });
 
 /** A primary that answers first pulls and pings, and holds everything else. */
-function holdingPrimary(protocol) {
+function holdingPrimary() {
   const world = new ScriptedCluster();
-  const node = world.node("a", { welcome: { protocol } });
+  const node = world.node("a");
   const state = { isSilent: false, pulls: 0, pings: 0, intervalMs: 0 };
   const body = encodeReply({ type: "ok", value: 1 });
   node.answer = ({ type, xid, known }) => {
-    if (type === "subscribe") state.pulls++;
+    if (type === "subscribe" || type === "resume") state.pulls++;
     if (type === "ping") state.pings++;
     if (state.isSilent) return [];
     if (type === "ping") return [{ type: "pong", xid, at: 1, intervalMs: state.intervalMs, unchanged: [] }];
@@ -173,7 +173,7 @@ function holdingPrimary(protocol) {
 }
 
 test("a held pull is not silence, but an unanswered heartbeat is", async () => {
-  const { world, state, core } = holdingPrimary(2);
+  const { world, state, core } = holdingPrimary();
   const results = liveQuery(core, "m", "q", null);
   void results.next().then(() => results.next());
   await world.clock.advance(100_000);
@@ -187,7 +187,7 @@ test("a held pull is not silence, but an unanswered heartbeat is", async () => {
 });
 
 test("a primary with many subscribers spaces their heartbeats, which is not a timeout", async () => {
-  const { world, state, core } = holdingPrimary(2);
+  const { world, state, core } = holdingPrimary();
   state.intervalMs = 2500;
   const results = liveQuery(core, "m", "q", null, { timeoutMs: 1000 });
   void results.next().then(() => results.next());
@@ -196,10 +196,10 @@ test("a primary with many subscribers spaces their heartbeats, which is not a ti
 });
 
 /** The messages that a live query sends to a primary that answers each at once, and refuses the second `resume`. */
-async function requestsTo(welcome) {
+async function sentRequests() {
   const world = new ScriptedCluster();
   const requests = [];
-  world.node("a", { welcome }).answer = ({ type, xid, keeps }) => {
+  world.node("a").answer = ({ type, xid, keeps }) => {
     if (type === "ping") return [{ type: "pong", xid, at: 1, unchanged: [] }];
     const value = requests.push(keeps ? "keep" : type);
     if (type === "resume" && value === 3)
@@ -211,9 +211,8 @@ async function requestsTo(welcome) {
   return requests;
 }
 
-test("a live query resumes its subscription only at a primary that keeps it", async () => {
-  assert.equal(await requestsTo({}), Array(5).fill("subscribe"));
-  assert.equal(await requestsTo({ keepsSubscriptions: true }), ["keep", "resume", "resume", "keep", "resume", "keep"]);
+test("a live query resumes its subscription while the primary keeps it", async () => {
+  assert.equal(await sentRequests(), ["keep", "resume", "resume", "keep", "resume", "keep"]);
 });
 
 test("the requests of calm live queries share frames, and a command takes them along", async () => {

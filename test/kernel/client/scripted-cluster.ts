@@ -135,6 +135,7 @@ export class Node {
       maxBodyBytes: 10_000,
       driftPercent: 1,
       authentication: undefined,
+      keepsSubscriptions: true,
       ...options.welcome,
     };
     this.news = { type: "news", vid: 1, clusterId, primary: id, primaryUrl: this.url, active: true, urls: [] };

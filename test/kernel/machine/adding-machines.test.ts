@@ -152,10 +152,9 @@ test("the system machine is added like any other, and is not enough in common fo
 test("a feature waits for the level that introduces it", () => {
   const machine = replicated(withSystem(old));
   machine.begin(newestCommon([machine.supported, replicated(withSystem(old, 1)).supported])!);
-  assert.ok(hasFeature(machine.versions, "resultChecks"));
-  assert.not.ok(hasFeature(machine.versions, "handOver"));
+  assert.not.ok(hasFeature(machine.versions, "calendarTime"));
   assert.ok(machine.upgrade(newestCommon([machine.supported])!));
-  assert.ok(hasFeature(machine.versions, "handOver"));
+  assert.ok(hasFeature(machine.versions, "calendarTime"));
 });
 
 test("the entry says which machine it adds", () => {

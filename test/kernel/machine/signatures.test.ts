@@ -10,7 +10,7 @@ import { KV_SIGNATURE } from "../../../src/services/kv/signature.ts";
 
 for (const [machine, signature, oldest] of [
   [kv, KV_SIGNATURE, 1],
-  [viewstampJobs, JOBS_SIGNATURE, 7],
+  [viewstampJobs, JOBS_SIGNATURE, 8],
 ]) {
   test(`the signature of ${machine.name} has the machine's version, calls, schemas and client parts`, () => {
     for (const field of ["name", "version", "client"]) assert.equal(signature[field], machine[field]);

@@ -17,9 +17,7 @@ import { open } from "../../../src/entry/app.ts";
 import { connectJobs, PermanentError, viewstampJobs } from "../../../src/entry/jobs.ts";
 import { kv } from "../../../src/entry/kv.ts";
 import { locks } from "../../../src/entry/locks.ts";
-import { outcomeOf } from "../../../src/kernel/client/session/outcome.ts";
 import { decodeReply, encodeCall } from "../../../src/kernel/protocol/calls.ts";
-import { CLIENT_SERVICES } from "../../../src/services/app/services.ts";
 import { WORK_RESERVE } from "../../../src/services/jobs/machine/quota/shares.ts";
 import { PATIENT_CLIENT } from "../../harness/patient.ts";
 import { Cluster } from "../../hosting/http/cluster.ts";
@@ -304,16 +302,6 @@ test("a call changes nothing before feature level 7, or if its command is one of
     const { reply } = machines.machine.apply(body, SESSION, machines.next());
     assert.equal([(decodeReply(reply) as Loose).code, machines.state], [code, before]);
   }
-});
-
-test("a commit with tags is told that it needs feature level 7", () => {
-  const machines = new SteppedMachines(MACHINES, 6);
-  const body = encodeCall("~system", "commit", { jobs: [{ queue: "q", tags: ["a"] }] }, 6);
-  const { reply } = machines.machine.apply(body, SESSION, machines.next());
-  assert.throws(
-    () => outcomeOf("commit", reply, true, undefined, CLIENT_SERVICES),
-    /tags: this field needs feature level 7/,
-  );
 });
 
 test.run();

@@ -16,7 +16,6 @@ import { until } from "../../harness/until.ts";
 import { Cluster } from "../../hosting/http/cluster.ts";
 import { authority } from "../../transports/certificates.ts";
 import { cleanUp, echo, listen } from "../../transports/recorder.ts";
-import { jobsVersion } from "../jobs/versions.ts";
 import { bundle } from "./bundle.ts";
 import { clientOf, hangingAddress, loseAnswer, never, stopPrimary } from "./support.ts";
 
@@ -407,17 +406,16 @@ test("jobs are added in bulk, counted, scheduled and pruned", async () => {
   );
 });
 
-for (const machine of [viewstampJobs, jobsVersion(7)])
-  test(`bulk calls span several batches in version ${machine.version}`, async () => {
-    const { jobs } = edgeClient({ cluster: (await Cluster.ready(["a"], { machines: [machine] })).urls });
-    const keyed = Array.from({ length: 1200 }, (_, at) => ({ data: 0, key: `${at % 600}` }));
-    for (const part of [keyed.slice(0, 600), keyed.slice(600), Array(600).fill({ data: 0 })])
-      await jobs.addMany("q", part);
-    assert.is(await jobs.cancelAll("q", "waiting"), 1200);
-    assert.is((await jobs.counts("q")).waiting, 600);
-    assert.is(await jobs.retryAll("q", "cancelled"), 1200);
-    assert.equal([await jobs.cancelAll("q", "blocked"), await jobs.prune("q", "cancelled")], [600, 600]);
-  });
+test("bulk calls span several batches", async () => {
+  const { jobs } = edgeClient({ cluster: (await Cluster.ready(["a"], { machines: [viewstampJobs] })).urls });
+  const keyed = Array.from({ length: 1200 }, (_, at) => ({ data: 0, key: `${at % 600}` }));
+  for (const part of [keyed.slice(0, 600), keyed.slice(600), Array(600).fill({ data: 0 })])
+    await jobs.addMany("q", part);
+  assert.is(await jobs.cancelAll("q", "waiting"), 1200);
+  assert.is((await jobs.counts("q")).waiting, 600);
+  assert.is(await jobs.retryAll("q", "cancelled"), 1200);
+  assert.equal([await jobs.cancelAll("q", "blocked"), await jobs.prune("q", "cancelled")], [600, 600]);
+});
 
 test("a bundle with a machine's type holds no machine and no library", async () => {
   const { files } = await bundle(`

@@ -2,13 +2,11 @@
 
 import { Buffer } from "node:buffer";
 import * as assert from "uvu/assert";
-import { viewstampJobs } from "../../../src/entry/jobs.ts";
 import { capture } from "../../../src/services/jobs/client/values.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { test } from "../../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 import type { Loose } from "./support.ts";
-import { jobsVersion } from "./versions.ts";
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);
 const codes = (calls: Promise<unknown>[]) =>
@@ -23,20 +21,19 @@ test("thousands of adds at once share log entries", async () => {
   assert.equal([(await jobs.counts("q")).waiting, new Set(added.map(entryOf)).size], [3000, 4]);
 });
 
-for (const machine of [viewstampJobs, jobsVersion(7)])
-  test(`on version ${machine.version}, calls that wait their turn keep their order and their data`, async () => {
-    await using world = await start({ machine });
-    const jobs = await world.connect({ maxOutstanding: 4 });
-    const data: Loose = {};
-    const calls = range(30).map((n) => {
-      Object.assign(data, { n, bytes: n % 7 === 1 && Buffer.of(n) });
-      return jobs.add("q", data, { key: "k", id: `${n}`, ...(n % 5 === 0 && { timeoutMs: 60_000 }) });
-    });
-    const ran: number[] = [];
-    jobs.work("q", (job) => Buffer.of(ran.push(job.data.n)));
-    await Promise.all([...calls, jobs.cancel("q", "29"), jobs.result("q", "28")]);
-    assert.equal(ran, range(29));
+test("calls that wait their turn keep their order and their data", async () => {
+  await using world = await start();
+  const jobs = await world.connect({ maxOutstanding: 4 });
+  const data: Loose = {};
+  const calls = range(30).map((n) => {
+    Object.assign(data, { n, bytes: n % 7 === 1 && Buffer.of(n) });
+    return jobs.add("q", data, { key: "k", id: `${n}`, ...(n % 5 === 0 && { timeoutMs: 60_000 }) });
   });
+  const ran: number[] = [];
+  jobs.work("q", (job) => Buffer.of(ran.push(job.data.n)));
+  await Promise.all([...calls, jobs.cancel("q", "29"), jobs.result("q", "28")]);
+  assert.equal(ran, range(29));
+});
 
 test("no later call about its queue overtakes `addMany`, and those about other queues do not wait for it", async () => {
   await using world = await start();

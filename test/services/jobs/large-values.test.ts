@@ -9,7 +9,6 @@ import { test, until } from "../../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 import { DAY, fail, rule } from "./journal-support.ts";
 import { gate, type Loose, Replica, stage } from "./support.ts";
-import { jobsVersion } from "./versions.ts";
 
 const MIB = 2 ** 20;
 const text = (letter: string, bytes = 300_000) => letter.repeat(bytes);
@@ -200,12 +199,6 @@ rule("a step's change at the top of large data is still noticed", async ({ app, 
     await job.step("next", () => 1);
   });
   assert.match(error, "job.data.seen");
-});
-
-test("before the switch to version 7, a large value gets a clear refusal", async () => {
-  await using world = await start({ machine: jobsVersion(6) });
-  const jobs = await world.connect();
-  assert.match((await rejection(jobs.add("q", text("d")), "WrongMachine")).message, "needs version 7");
 });
 
 test("the quota admits a whole value or none of it", async () => {

@@ -4,13 +4,13 @@
 import { parseArgs } from "node:util";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { viewstampJobs } from "../../../src/services/jobs/machine/machine.ts";
 import { SEED, sample } from "../../harness/seeds.ts";
 import { onVirtualTime } from "../../harness/virtual-time.ts";
 import { checkChanges, FAMILIES } from "./law/changes.ts";
 import { checkLaw, withoutStacks } from "./law/check.ts";
 import * as moves from "./law/moves.ts";
 import { checkSagas } from "./law/sagas.ts";
-import { jobsVersion } from "./versions.ts";
 
 const text = { type: "string" } as const;
 const options = { seed: text, handlers: text, law: text, "exhaustive-every": text };
@@ -44,10 +44,9 @@ law(
     let runs = 0;
     for (let at = +seed; at < +seed + +handlers; at++) {
       const program = moves.generate(at);
-      const version = [8, 8, 7][at % 3];
-      const run = (movesAt) => moves.run(program, jobsVersion(version), movesAt);
+      const run = (movesAt) => moves.run(program, viewstampJobs, movesAt);
       const steady = await run(() => false);
-      const where = `seed ${at} on version ${version}`;
+      const where = `seed ${at}`;
       assert.not.ok(steady.versions.has(1), `${where}: a new job got version 1`);
       if (steady.outcome.end === undefined) continue;
       for (const point of ["each", ...Array(sample(Math.min(steady.points, 4), steady.points)).keys()]) {

@@ -6,7 +6,6 @@ import { test } from "../../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 import { fail, rule } from "./journal-support.ts";
 import { gate, type Loose } from "./support.ts";
-import { jobsVersion } from "./versions.ts";
 
 const ENDINGS = {
   returns: (job) => job.id,
@@ -94,14 +93,14 @@ test("onDone finds its job done, precedes the end of a close, and may await that
   assert.is((await seen)[0].state, "done");
 });
 
-for (const [seed, version, isFull] of [
-  [1, 8, true],
-  [2, 8, true],
-  [3, 7, false],
+for (const [seed, isFull] of [
+  [1, true],
+  [2, true],
+  [3, false],
 ] as const)
-  test(`onDone tells cancels from ends in version ${version}, with a ${isFull ? "full" : "free"} quota`, async () => {
+  test(`onDone tells cancels from ends, with a ${isFull ? "full" : "free"} quota, seed ${seed}`, async () => {
     const random = new Random(seed);
-    await using world = await start({ machine: jobsVersion(version), maxStateBytes: 100_000 });
+    await using world = await start({ maxStateBytes: 100_000 });
     const [jobs, other] = [await world.connect(), await world.connect()];
     const added = await jobs.addMany("q", Array(20).fill({ data: 0 }));
     // Waits for results fill the quota, and then their own reserve.

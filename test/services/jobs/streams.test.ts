@@ -12,7 +12,6 @@ import { sleep, test } from "../../harness/virtual-time.ts";
 import { start } from "./cluster.ts";
 import { DAY, fail, hang, rule } from "./journal-support.ts";
 import { gate, type Loose, Replica, stage } from "./support.ts";
-import { jobsVersion } from "./versions.ts";
 
 const codeOf = (promise: Promise<unknown>) => promise.then(undefined, ({ code }) => code);
 const tokens = (count: number, length = 0) => Array.from({ length: count }, (_, n) => `t${n} `.padEnd(length, "x"));
@@ -268,15 +267,6 @@ test("a job with a large streamed value waits for a worker that can replay it", 
   replica.run("stream", { queue: "q", id, token, step: "s", sent: 0, size: 1, parts: stage(replica, "q", 200_000) });
   replica.run("journal", { queue: "q", id, token, from: 0, records: [{ kind: "step", name: "s", streamed: 1 }] });
   assert.equal([work(5, [{ id, token, ok: false, next: { type: "handBack" } }]).length, work(6).length], [0, 1]);
-});
-
-test("until the switch, a value above 64 KiB fails its step as before", async () => {
-  await using world = await start({ machine: jobsVersion(7) });
-  const jobs = await world.connect();
-  jobs.work("q", async (job) => (await job.stream("s", () => ["x".repeat(job.data)])).length, { onError() {} });
-  const resultOf = async (length) => jobs.result("q", (await jobs.add("q", length)).id).catch(({ message }) => message);
-  assert.is(await resultOf(65_000), 1);
-  assert.match(await resultOf(65_536), /before version 8.*limit is 65536/);
 });
 
 rule("bad arguments are refused", async ({ app, run }) => {

@@ -12,12 +12,14 @@ import { ROLLBACK_FLOOR } from "../../../src/kernel/protocol/release.ts";
 import { realCoreFactory } from "../../../src/kernel/replica/core-factory.ts";
 import { CLIENT_SERVICES } from "../../../src/services/app/services.ts";
 import { withSystem } from "../../../src/services/assembly/machines.ts";
+import { JOBS_FLOOR } from "../../../src/services/jobs/machine/levels.ts";
 import { viewstampJobs } from "../../../src/services/jobs/machine/machine.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { kvVersion1 } from "../../../src/services/kv/v1.ts";
 import { locks } from "../../../src/services/locks/machine/machine.ts";
 import { RESTARTED_IN_UPGRADE } from "../../../src/testing/simulator/plan.ts";
 import type { Parts } from "../../../src/testing/simulator/simulation.ts";
+import { jobsVersion } from "../../services/jobs/versions.ts";
 import { loadParts } from "./load/parts.ts";
 import { BackupOperator } from "./operators/backup-operator.ts";
 import { moveOperator } from "./operators/move-operator.ts";
@@ -45,15 +47,14 @@ export function realParts(plan: CampaignPlan): Parts {
   const model = new LockModel();
   const jobModel = new JobModel();
   const jobs = plan.hasJobs ? [viewstampJobs] : [];
+  const oldJobs = jobs.map(() => jobsVersion(JOBS_FLOOR));
   let workload: CampaignWorkload;
   const dryRunSlices = plan.newestBuild > 1 && plan.faults.includes(RESTARTED_IN_UPGRADE) ? LONG_DRY_RUN_SLICES : 0;
   let watched: AnyMachine | undefined;
-  // In a run with upgrades, the second build raises the feature level and the version of each built-in machine.
+  // In a run with upgrades, the second build raises the feature level and the versions of `locks` and `kv`.
   const isOld = (build: number): boolean => build === 1 && plan.newestBuild > 1;
   const builtIn = (build: number, lockMachine: AnyMachine): AnyMachine[] =>
-    isOld(build)
-      ? [lockMachine.previous!, kvVersion1, ...jobs.map(({ previous }) => previous!)]
-      : [lockMachine, kv, ...jobs];
+    isOld(build) ? [lockMachine.previous!, kvVersion1, ...oldJobs] : [lockMachine, kv, ...jobs];
   const { addingBuild } = plan;
   const adds = (build: number): boolean => addingBuild !== undefined && build >= addingBuild;
   const testerVersion = (build: number): number => (adds(build) ? build - 1 : build);

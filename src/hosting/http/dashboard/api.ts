@@ -62,8 +62,6 @@ export interface Overview extends Omit<ClusterReport, "nodes"> {
   /** Absent if the caller needed no credential. */
   readonly subject?: string | undefined;
   readonly isAdmin: boolean;
-  /** Whether every node that may become the primary obeys the deadline of a change. */
-  readonly keepsDeadlines: boolean;
 }
 
 export interface Page<Row, Cursor> {

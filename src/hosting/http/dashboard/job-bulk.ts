@@ -7,8 +7,6 @@
 import { MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { changeSelected, type Send } from "../../../services/jobs/client/bulk.ts";
 import type { MatchingReply } from "../../../services/jobs/machine/control-calls.ts";
-import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
-import { invalidInput } from "../errors.ts";
 import type { Acted, BulkAction } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
@@ -16,10 +14,6 @@ import type { Caller } from "./caller.ts";
 const REQUEST_MS = 3000;
 
 export async function changeJobs(caller: Caller, send: Send, { action, tag, ...input }: BulkAction): Promise<Acted> {
-  if ((tag ?? input.awaits) !== undefined && (await caller.versionOf(viewstampJobs.name)) < 8)
-    throw invalidInput(
-      "all jobs with a tag or a message can be changed only once the cluster has switched to version 8 of jobs",
-    );
   const { environment } = caller.node;
   const endsAt = environment.now() + REQUEST_MS;
   /** What the answered batches have done, and where the batch under way begins. */

@@ -6,7 +6,6 @@ import { previewOf, previewOfField, standingOf } from "../../../services/jobs/cl
 import type { JobInfo, JobPage, JobState, ListInput } from "../../../services/jobs/machine/calls.ts";
 import { JOB_STATES, MAX_BATCH } from "../../../services/jobs/machine/limits.ts";
 import { viewstampJobs } from "../../../services/jobs/machine/machine.ts";
-import { invalidInput } from "../errors.ts";
 import {
   type Filter,
   type JobCursor,
@@ -54,11 +53,7 @@ export async function* pagesOf(caller: Caller, selection: JobSelection): AsyncGe
   } while (after !== undefined);
 }
 
-async function listPage(caller: Caller, { tag, ...input }: ListInput & Filter): Promise<JobPage> {
-  if ((tag ?? input.awaits) !== undefined && (await caller.versionOf(viewstampJobs.name)) < 7)
-    throw invalidInput(
-      "jobs can be found by tag or by message only once the cluster has switched to version 7 of jobs",
-    );
+function listPage(caller: Caller, { tag, ...input }: ListInput & Filter): Promise<JobPage> {
   return caller.query(viewstampJobs.name, "list", { ...input, ...(tag !== undefined && { tags: [tag] }) });
 }
 

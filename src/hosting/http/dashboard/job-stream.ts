@@ -18,7 +18,7 @@ export async function readStreamTexts(caller: Caller, input: Calls["stream"][0])
   caller.require(queueRight("read", input.queue));
   let page: StreamPage | undefined;
   try {
-    page = await caller.query(viewstampJobs.name, "read", input, 7);
+    page = await caller.query(viewstampJobs.name, "read", input);
   } catch (error) {
     // The job's page already says that the job is gone or dropped.
     if (error instanceof MachineError) return NO_STREAM;

@@ -60,7 +60,7 @@ export async function* allQueues(caller: Caller): AsyncGenerator<QueueInfo> {
 export async function readQueue(caller: Caller, queue: string): Promise<QueueDetail> {
   caller.require(queueRight("read", queue));
   const mayWrite = caller.may(queueRight("write", queue));
-  return { mayWrite, info: await caller.query(MACHINE, "queue", queue, 2) };
+  return { mayWrite, info: await caller.query(MACHINE, "queue", queue) };
 }
 
 export async function listWorkers(caller: Caller, page: Calls["workers"][0]): Promise<Calls["workers"][1]> {
@@ -168,7 +168,7 @@ export async function readJob(caller: Caller, { queue, id }: JobRef): Promise<Jo
 /** The page decodes a large value itself, so that the node never holds it whole. */
 export async function readPart(caller: Caller, ref: PartRef): Promise<Calls["part"][1]> {
   caller.require(queueRight("read", ref.queue));
-  return toJson({ part: await caller.query(MACHINE, "part", ref, 7) }) as Calls["part"][1];
+  return toJson({ part: await caller.query(MACHINE, "part", ref) }) as Calls["part"][1];
 }
 
 export async function readStep(caller: Caller, step: StepRef): Promise<Calls["step"][1]> {
@@ -180,7 +180,7 @@ export async function readStep(caller: Caller, step: StepRef): Promise<Calls["st
 /** `undefined` if it is gone. A stream's values have their own panel, so the node never collects them. */
 async function resultOf(caller: Caller, step: StepRef): Promise<StepResult | undefined> {
   try {
-    return await caller.query(MACHINE, "readStep", step, 7);
+    return await caller.query(MACHINE, "readStep", step);
   } catch (error) {
     if (error instanceof MachineError) return undefined;
     throw error;

@@ -6,7 +6,6 @@
 import { clusterStatus } from "../../../kernel/client/admin/admin.ts";
 import type { NodeStatus } from "../../../kernel/protocol/client-messages.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
-import { hasFeature } from "../../../kernel/protocol/machine-versions.ts";
 import { compareIds, type NodeId } from "../../../kernel/protocol/view.ts";
 import type { HttpNode } from "../../../kernel/replica/monitor.ts";
 import {
@@ -57,7 +56,6 @@ export class Overviews {
       views,
       subject: principal?.subject,
       isAdmin: principal?.rights.includes("admin") ?? true,
-      keepsDeadlines: hasFeature(node.local.versions(), "deadlines"),
     };
   }
 

@@ -160,8 +160,8 @@ async function downloadOver(
 
   const status = await askStatus();
   const machines = versionsIn(status);
-  // Only a node with a secret has the list. A node of 0.15.0 shows `allowAnonymous` only by the callers in that list.
-  const isSecured = status.anonymous?.length === 0 && status.allowsAnonymous !== true;
+  // Only a node with a secret has the list.
+  const isSecured = status.anonymous !== undefined && status.allowsAnonymous !== true;
   for (let first: Viewstamp | undefined; ; chunks++) {
     const { at, index, isEnd, body } = await ask({ type: "copy", next: chunks }, "copied");
     first ??= at;

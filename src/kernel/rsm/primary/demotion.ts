@@ -35,13 +35,12 @@ export class Demotion {
 
   /** The slow members that the view can do without. */
   #leaving(slow: readonly NodeId[], now: number): NodeId[] {
-    const { config, versions, log } = this.#node;
-    const { suspicions } = config;
+    const { suspicions } = this.#node.config;
     const { members } = this.#view;
     if (slow.length === 0 || members.some((member) => suspicions.reason(member, now) !== undefined)) return [];
     // If the slow member were the last one with an older build, its removal would trigger the upgrade.
     const areBuildsKnown = this.#backups().every(({ connection }) => connection.supported !== undefined);
-    if (!areBuildsKnown || this.hasOtherBuild() || !versions.hasFeatureAt(log.commit, "handOver")) return [];
+    if (!areBuildsKnown || this.hasOtherBuild()) return [];
     return slow.slice(0, Math.max(0, members.length - suspicions.minMembers));
   }
 

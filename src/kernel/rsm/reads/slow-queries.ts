@@ -10,7 +10,7 @@ import { decodeCall, encodeReply } from "../../protocol/calls.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import type { Asker } from "../../protocol/machine.ts";
-import { hasFeature, SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
+import { SYSTEM_MACHINE } from "../../protocol/machine-versions.ts";
 import type { SlowQuery } from "../../protocol/messages.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import type { Context } from "../context.ts";
@@ -170,10 +170,8 @@ export class SlowQueries {
     this.#send(report, reporters);
   }
 
-  /** A node that is neither a member nor a reporter may run a release that lacks this message. */
   #send(report: SlowQuery, reporters: Iterable<NodeId> = []): void {
-    const { state, output, config } = this.#node;
-    if (!hasFeature(state.versions, "slowQueries")) return;
+    const { output, config } = this.#node;
     const members = config.view?.members.map(({ id }) => id) ?? [];
     for (const id of new Set([...members, ...reporters]))
       if (id !== config.self.id) output.send(id, report, config.viewWrite);

@@ -60,8 +60,6 @@ export interface WorkerControl {
   readonly handler: (job: DurableJob) => unknown;
   readonly errorClasses: readonly ErrorClass[];
   readonly isClosing: boolean;
-  /** As of the last reply, so the switch may have come since. */
-  readonly hasVersion8: boolean;
   /** Whether so little of the grace period is left that a new step might be cut off. */
   readonly isHandingBack: boolean;
   progressed(job: Job, progress: Captured): void;

@@ -54,7 +54,7 @@ export class Upload {
     try {
       return { ...input, [field]: undefined, parts: await this.#send(queue, value.encoded) };
     } catch (error) {
-      throw explained(error, value.encoded.length);
+      throw explained(error);
     }
   }
 
@@ -108,13 +108,9 @@ export async function uploading<Result>(upload: Upload, send: (upload: Upload) =
 }
 
 /** The command that would use the value has not been sent, so its outcome is known. */
-function explained(error: unknown, bytes: number): unknown {
-  if (!(error instanceof ViewstampError)) return error;
-  if (!hasCode(error, "WrongMachine", "UnknownCommand"))
-    return error.outcomeUnknown ? new ViewstampError(error.code, `${error.message}; the value was not stored`) : error;
-  const advice = "run `viewstamp status` to see what the upgrade waits for";
-  const message = `a value of ${bytes} bytes needs version 7 of the jobs machine; ${advice}`;
-  return new ViewstampError("WrongMachine", message, { cause: error, data: { bytes } });
+function explained(error: unknown): unknown {
+  const isUnknown = error instanceof ViewstampError && error.outcomeUnknown;
+  return isUnknown ? new ViewstampError(error.code, `${error.message}; the value was not stored`) : error;
 }
 
 /** Calls `run` in order. One call is always under way, and more unless the window `isFull`. */

@@ -24,21 +24,9 @@ export class Registration {
   /** A call has failed, so the machine may have begun attempts that the worker has not received. */
   mayHaveMissedJobs = false;
   hasSentSalt = false;
-  /** The machine's, as of the last reply. */
-  version = 0;
-  sentLevel: number | undefined;
 
   constructor(session: SessionId) {
     this.session = session;
-  }
-
-  /** Version 7 of the machine refuses level 6. */
-  get level(): 5 | 6 {
-    return this.version >= 8 ? 6 : 5;
-  }
-
-  get hasNewLevel(): boolean {
-    return this.level !== (this.sentLevel ?? this.level);
   }
 
   /** The tokens of the attempts that the machine should still have. */

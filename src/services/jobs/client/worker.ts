@@ -6,7 +6,7 @@
 
 import type { Timer } from "../../../kernel/protocol/environment.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
-import type { FollowAnswer, WorkInput, WorkReply } from "../machine/calls.ts";
+import type { WorkInput, WorkReply } from "../machine/calls.ts";
 import { heldBackText } from "../quota-texts.ts";
 import { Attempt, type AttemptOwner, type Report } from "./attempt.ts";
 import { afterIteration, backOff, isWorthRetry, type JobsConnection, waitAtMost } from "./connection.ts";
@@ -25,6 +25,8 @@ const MAX_REFUSALS_WHILE_CLOSING = 7;
 const MAX_ABANDONED = 100;
 /** Progress alone causes at most one call in this time. */
 const PROGRESS_EVERY_MS = 250;
+/** Tells the machine which jobs this worker can run (machine/workers/hand-over.ts). */
+const WORKER_LEVEL = 6;
 
 export interface WorkerSetup extends WorkOptions {
   readonly queue: string;
@@ -185,10 +187,6 @@ export class Worker implements AttemptOwner {
     return this.#phase !== "working";
   }
 
-  get hasVersion8(): boolean {
-    return (this.#registration?.version ?? 0) >= 8;
-  }
-
   get isHandingBack(): boolean {
     return this.#phase === "handingBack";
   }
@@ -201,7 +199,7 @@ export class Worker implements AttemptOwner {
   get #hasReasonToCall(): boolean {
     const registration = this.#registration;
     if (registration === undefined || this.#isWoken || registration.reports.length > 0) return true;
-    if (this.suspended.wakes.length > 0 || registration.hasNewLevel) return true;
+    if (this.suspended.wakes.length > 0) return true;
     return this.isClosing ? registration.attempts.size === 0 : !registration.isIdle && this.#freeSlots > 0;
   }
 
@@ -255,24 +253,21 @@ export class Worker implements AttemptOwner {
     this.#isWoken = false;
     let reply: WorkReply;
     try {
-      const call = unchecked.work(input, { session, timeoutMs: Infinity });
-      if (this.#setup.onDone !== undefined) await Promise.all([call, this.#confirmDone(registration, input, call)]);
-      reply = await call;
+      reply = await unchecked.work(input, { session, timeoutMs: Infinity });
     } catch (error) {
       registration.mayHaveMissedJobs = true;
       this.#isWoken = true;
       throw error;
     }
     const wakes = input.outcomes.filter(({ next }) => next?.type === "resume").length;
-    reports.splice(0, input.outcomes.length - wakes);
+    const confirmed = reports.splice(0, input.outcomes.length - wakes);
     this.suspended.wakes.splice(0, wakes);
+    if (this.#setup.onDone !== undefined) this.#reportDone(confirmed, reply);
     for (const failed of reply.failed ?? []) this.#reportFinal(failed);
     // Reading the session checks the clock. After a pause of this process, the jobs may belong to other workers.
     if (client.session !== session || this.#registration !== registration) return;
     if (input.leave) this.#registration = undefined;
     if (reply.kept !== undefined) this.keptKeys.left(this.connection, session, input, reply.kept);
-    registration.version = reply.version ?? registration.version;
-    registration.sentLevel = input.level;
     registration.mayHaveMissedJobs = false;
     registration.isIdle = reply.isIdle;
     if (input.salt !== undefined) registration.hasSentSalt = true;
@@ -299,26 +294,9 @@ export class Worker implements AttemptOwner {
       .then((whole) => this.errors.reportFinal(whole));
   }
 
-  /** Version 7 does not say whether a cancel has overtaken an outcome, so there a `follow` goes right behind the call. */
-  async #confirmDone(registration: Registration, input: WorkInput, call: Promise<WorkReply>): Promise<void> {
-    const { session, reports } = registration;
-    const { queue, outcomes, maxBytes } = input;
-    const returned = reports.slice(0, outcomes.length).filter(({ outcome }) => outcome.ok);
-    const answers: FollowAnswer[] = [];
-    while (registration.version < 8 && answers.length < returned.length) {
-      const ids = returned.slice(answers.length).map(({ outcome }) => outcome.id);
-      const page = this.connection.unchecked.follow({ queue, ids, maxBytes }, { session, timeoutMs: Infinity });
-      // At the quota, an outcome may be gone or the call refused. What the worker knows of a cancel must then do.
-      answers.push(...(await page.catch(() => ids.map(() => "missing" as const))));
-    }
-    const { stale, notDone = [], version = 0 } = await call;
-    for (const [index, { job, outcome, result }] of returned.entries()) {
-      const answer = answers[index];
-      const wasFoundDone = (): boolean =>
-        answer === "missing" ? !job.signal.aborted : Object(answer).state === "done";
-      const isDone = version >= 8 ? !notDone.includes(outcome.token) : wasFoundDone();
-      if (isDone && !stale.includes(outcome.token)) this.done(result, job);
-    }
+  #reportDone(confirmed: readonly Report[], { stale, notDone = [] }: WorkReply): void {
+    for (const { job, outcome, result } of confirmed)
+      if (outcome.ok && !notDone.includes(outcome.token) && !stale.includes(outcome.token)) this.done(result, job);
   }
 
   #inputOf(registration: Registration): WorkInput {
@@ -339,7 +317,7 @@ export class Worker implements AttemptOwner {
       ...(this.isClosing && { leave: attempts.size === 0 && outcomes.length === reports.length + wakes.length }),
       ...(keeps && { keeps }),
       host,
-      level: registration.level,
+      level: WORKER_LEVEL,
       ...(!registration.hasSentSalt && { salt: this.connection.timers.randomId() }),
       ...(progress.size > 0 && { progress: registration.takeProgress(batchBytes / 2) }),
     };

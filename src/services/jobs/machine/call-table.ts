@@ -218,7 +218,7 @@ export const JOB_CALLS: Readonly<Record<CallName, CallDeclaration>> = {
 
   work: { kind: "command", since: 1 },
   journal: { kind: "command", since: 3 },
-  stream: { kind: "command", since: 7, later: { parts: 8 } },
+  stream: { kind: "command", since: 7 },
   step: { kind: "command", since: 2 },
   fire: { kind: "command", since: 1 },
   follow: { kind: "command", since: 1 },

@@ -6,4 +6,4 @@ export const JOB_LEVELS = {
 } as const;
 
 /** The version of the jobs machine in the release of `ROLLBACK_FLOOR`. */
-export const JOBS_FLOOR = 7;
+export const JOBS_FLOOR = 8;

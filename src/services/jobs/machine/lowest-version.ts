@@ -6,7 +6,7 @@ import type { VersionedInput } from "../../../kernel/machine/definitions/definit
 import { type CallName, JOB_CALLS } from "./call-table.ts";
 
 /** The oldest version that clients work with. Older ones only replay their logs. */
-export const OLDEST_VERSION = 7;
+export const OLDEST_VERSION = 8;
 
 export function lowestVersion(name: string, input: unknown, oldest: number = OLDEST_VERSION): VersionedInput {
   const { since = 0, later } = JOB_CALLS[name as CallName] ?? {};

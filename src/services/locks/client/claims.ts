@@ -89,7 +89,7 @@ export class Claims implements ClaimOwner {
     }
   }
 
-  /** Ends a steal's wait for caching clients. Before feature level 8 this is refused, and the steal goes on waiting. */
+  /** Ends a steal's wait for caching clients. */
   hurry(claim: Claim): void {
     const { session, name, xid } = claim;
     this.#commands.post(session, "hurrySteal", { name, xid }, () => claim.state === "acquiring").catch(() => {});

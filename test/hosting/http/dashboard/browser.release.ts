@@ -6,7 +6,6 @@ import { defineMachine, generateSecret, issueCredential } from "../../../../mod.
 import { viewstampJobs } from "../../../../src/entry/jobs.ts";
 import { shop } from "../../../harness/shop.ts";
 import { until } from "../../../harness/until.ts";
-import { jobsVersion } from "../../../services/jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
 import { CALM, change, health, inBrowser, look, open, row, tab } from "./browser.ts";
 import { closedAfterwards, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
@@ -216,40 +215,38 @@ inBrowser("shows hostile names as text", async () => {
   await row(page, "WWW").waitFor({ state: "detached" });
 });
 
-for (const machine of [viewstampJobs, jobsVersion(7)]) {
-  inBrowser(`leads from the overview to a failed job and retries it, on version ${machine.version}`, async () => {
-    const cluster = await Cluster.ready(["a"], { ...CALM, machines: [machine] });
-    const jobs = await jobsOf(cluster);
-    const markup = "<img src=x onerror=alert(1)>";
-    const id = "welcome/ada?a=1&id=%2F #+";
-    const worker = jobs.work("mail", () => Promise.reject(new Error(markup)), { onError() {} });
-    await jobs.add("mail", { to: markup }, { id, key: "ada", attempts: 1 });
-    await jobs.result("mail", id).catch(() => worker.close());
-    await jobs.add("mail", 1, { delayMs: 3_600_000 });
-    await jobs.add(markup, 1);
-    await jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
-    const page = await open(pageUrl(cluster, "a"), "#jobs");
-    await row(page, "0 9 * * * (Europe/Paris)").waitFor();
-    await row(page, markup).waitFor();
-    await tab(page, "Overview");
-    await row(page, id).getByText(`{"to":"${markup}"}`).waitFor();
-    await page.getByRole("region", { name: "Failed jobs" }).getByText(id).click();
-    await page.reload();
-    await page.getByText(`"to": "${markup}"`).waitFor();
-    await page.getByText(`Error: ${markup}`).waitFor();
-    await change(page, "Retry job…");
-    await page.getByRole("button", { name: "Cancel job…" }).waitFor();
-    assert.is((await jobs.get("mail", id))?.state, "waiting");
-    await page.getByRole("link", { name: "mail" }).click();
-    await change(page, "Add job…");
-    await page.getByText("3 jobs on page 1").waitFor();
-    assert.is(await page.getByRole("button", { name: "Pause group…" }).count(), 1);
-    await page.getByLabel("Part of an id").fill("come/a");
-    await page.getByText("1 job on page 1").waitFor();
-    await page.getByLabel("States").getByText("delayed").click();
-    await page.getByText("No job matches.").waitFor();
-  });
-}
+inBrowser("leads from the overview to a failed job and retries it", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, machines: [viewstampJobs] });
+  const jobs = await jobsOf(cluster);
+  const markup = "<img src=x onerror=alert(1)>";
+  const id = "welcome/ada?a=1&id=%2F #+";
+  const worker = jobs.work("mail", () => Promise.reject(new Error(markup)), { onError() {} });
+  await jobs.add("mail", { to: markup }, { id, key: "ada", attempts: 1 });
+  await jobs.result("mail", id).catch(() => worker.close());
+  await jobs.add("mail", 1, { delayMs: 3_600_000 });
+  await jobs.add(markup, 1);
+  await jobs.schedule("digest", { queue: "mail", cron: "0 9 * * *", timeZone: "Europe/Paris" });
+  const page = await open(pageUrl(cluster, "a"), "#jobs");
+  await row(page, "0 9 * * * (Europe/Paris)").waitFor();
+  await row(page, markup).waitFor();
+  await tab(page, "Overview");
+  await row(page, id).getByText(`{"to":"${markup}"}`).waitFor();
+  await page.getByRole("region", { name: "Failed jobs" }).getByText(id).click();
+  await page.reload();
+  await page.getByText(`"to": "${markup}"`).waitFor();
+  await page.getByText(`Error: ${markup}`).waitFor();
+  await change(page, "Retry job…");
+  await page.getByRole("button", { name: "Cancel job…" }).waitFor();
+  assert.is((await jobs.get("mail", id))?.state, "waiting");
+  await page.getByRole("link", { name: "mail" }).click();
+  await change(page, "Add job…");
+  await page.getByText("3 jobs on page 1").waitFor();
+  assert.is(await page.getByRole("button", { name: "Pause group…" }).count(), 1);
+  await page.getByLabel("Part of an id").fill("come/a");
+  await page.getByText("1 job on page 1").waitFor();
+  await page.getByLabel("States").getByText("delayed").click();
+  await page.getByText("No job matches.").waitFor();
+});
 
 inBrowser("leads from a queue without a worker to a child, and on to its parent's timeline", async () => {
   const cluster = await Cluster.ready(["a"], { ...CALM, machines: [viewstampJobs] });

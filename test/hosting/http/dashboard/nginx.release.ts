@@ -92,18 +92,15 @@ withNginx("a client keeps the final slash that a plain location needs, and a nod
   await closedAfterwards(await connect({ cluster: `${url}/`, machine: kvMachine })).put({ key: "k", value: "v" });
 });
 
-withNginx(
-  "a client with a final slash reaches a path that is served only without it, as 0.15.0 serves its own",
-  async () => {
-    const cluster = await Cluster.ready(["a"], { ...CALM, secret });
-    const exact = (config) =>
-      config.replace(
-        /location .*\n.*\n/,
-        "location / { return 404; } location = /cluster { proxy_pass http://viewstamp/;",
-      );
-    await (await kvThrough(await startNginx(cluster.urls, exact), "/cluster/")).put({ key: "k", value: "v" });
-  },
-);
+withNginx("a client with a final slash reaches a path that is served only without it", async () => {
+  const cluster = await Cluster.ready(["a"], { ...CALM, secret });
+  const exact = (config) =>
+    config.replace(
+      /location .*\n.*\n/,
+      "location / { return 404; } location = /cluster { proxy_pass http://viewstamp/;",
+    );
+  await (await kvThrough(await startNginx(cluster.urls, exact), "/cluster/")).put({ key: "k", value: "v" });
+});
 
 withNginx(
   "a delete and a steal that a paused backup holds up are never made, whatever the browser's date",

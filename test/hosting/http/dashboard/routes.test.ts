@@ -12,7 +12,6 @@ import { fc } from "../../../harness/properties.ts";
 import { shop } from "../../../harness/shop.ts";
 import { until } from "../../../harness/until.ts";
 import { Replica } from "../../../services/jobs/support.ts";
-import { jobsVersion } from "../../../services/jobs/versions.ts";
 import { Cluster } from "../cluster.ts";
 import { clientWithin, closeAll, delayLock, failOrders, jobsOf, kvOf, locksOf, pageUrl } from "./rig.ts";
 
@@ -323,15 +322,14 @@ test("invalid requests are refused", async () => {
   assert.is((await call("steal", { name: "a", newestToken: "1" }, { Origin: "https://other.example" })).status, 403);
 });
 
-for (const machine of [viewstampJobs, jobsVersion(7)])
-  test(`a schedule is edited in version ${machine.version}`, async () => {
-    const cluster = await Cluster.ready(["a"], { machines: [machine] });
-    const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
-    await jobs.schedule("s", { queue: "q", everyMs: 1e9, data: 1 });
-    const edit = { action: "editSchedule", queue: "q", name: "s", options: { priority: 5 } };
-    assert.is((await call("act", edit)).isChanged, true);
-    assert.is((await jobs.schedules())[0].priority, 5);
-  });
+test("a schedule is edited", async () => {
+  const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
+  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
+  await jobs.schedule("s", { queue: "q", everyMs: 1e9, data: 1 });
+  const edit = { action: "editSchedule", queue: "q", name: "s", options: { priority: 5 } };
+  assert.is((await call("act", edit)).isChanged, true);
+  assert.is((await jobs.schedules())[0].priority, 5);
+});
 
 test("an edit never overwrites a declaration that the page has not seen", async () => {
   const cluster = await Cluster.ready(["a"], { machines: [viewstampJobs] });
@@ -641,22 +639,6 @@ test("a change of all jobs with a tag or an awaited message changes exactly thos
     await worker.close();
   });
   await fc.assert(law, { seed: 1, numRuns: 8 });
-});
-
-test("version 6 lists jobs, and refuses a tag instead of ignoring it", async () => {
-  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(6)] });
-  const call = callerOf(cluster, "a");
-  assert.equal((await call("jobs", { queue: "q", search: "" })).rows, []);
-  assert.match((await call("jobs", { queue: "q", search: "", tag: "t" })).message, "version 7");
-});
-
-test("version 7 changes all jobs, and refuses a tag instead of ignoring it", async () => {
-  const cluster = await Cluster.ready(["a"], { machines: [jobsVersion(7)] });
-  const [jobs, call] = [await jobsOf(cluster), callerOf(cluster, "a")];
-  await jobs.add("q", 1);
-  const all = { queue: "q", state: "waiting" };
-  assert.match((await call("act", { ...all, action: "cancelMatching", tag: "t" })).message, "version 8");
-  assert.is((await call("act", { ...all, action: "cancelAll" })).changed, 1);
 });
 
 test("a slow change of all jobs answers with a cursor before its deadline, and goes on from there", async () => {

@@ -240,37 +240,6 @@ inBrowser("after a proxy's early error, the page gives up only when the change c
   assert.equal([late.message, (await kv.get("k"))?.value], ["it has not reached the primary in time", "v"]);
 });
 
-inBrowser(
-  "if nodes of the last release answer, the page shows no unfiltered list, and trusts no deadline",
-  async () => {
-    const { jobs, url } = await withJobs();
-    await jobs.add("q", 1);
-    const page = await open(url);
-    // Those nodes send no header about their work, no clock and no word on deadlines.
-    await page.route("**/api/{overview,jobs}", async (route) => {
-      const body = await (
-        await fetch(route.request().url(), {
-          method: "POST",
-          headers: { "Content-Type": "application/json" },
-          body: route.request().postData(),
-        })
-      ).text();
-      const json = JSON.parse(body, (name, value) => (["clock", "keepsDeadlines"].includes(name) ? undefined : value));
-      await route.fulfill({ json });
-    });
-    await goTo(page, "#jobs?queue=q&state=waiting&tag=t");
-    await page.reload();
-    await page.getByRole("alert").getByText("runs an older release").waitFor();
-    assert.is(await page.getByRole("button", { name: "Cancel all…" }).count(), 0);
-    await change(page, "Pause queue…");
-    await said(page, /paused/i);
-    await page.route("**/api/act", (route) => route.fulfill({ status: 504 }));
-    await press(page, "Resume queue…");
-    await page.locator("dialog .danger").click();
-    await page.getByRole("alert").getByText("it may also be made later").waitFor();
-  },
-);
-
 inBrowser("a list whose call hangs says how old it is, and does not rest for that wait", async () => {
   const cluster = await Cluster.ready(["a"], CALM);
   const kv = await kvOf(cluster);

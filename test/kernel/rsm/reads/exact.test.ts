@@ -115,7 +115,7 @@ test("equal queries share a run while it reads nothing of its caller", () => {
   assert.equal(titled(""), [1, 1]);
 });
 
-test("a connection gets a shared result once, unless its client is of an older release", () => {
+test("a connection gets a shared result once, for the subscriptions that are kept", () => {
   const { primary, watch, runsAfter } = auction();
   const read = ({ lots }) => lots.get(10);
   const watchers = [1, 2, 3].flatMap((client) =>

@@ -5,7 +5,6 @@
  */
 
 import { startCore } from "../../../../src/kernel/client/core.ts";
-import { hasFeature } from "../../../../src/kernel/protocol/machine-versions.ts";
 import type { Core } from "../../../../src/kernel/rsm/core.ts";
 import { CLIENT_SERVICES } from "../../../../src/services/app/services.ts";
 import type { Rule } from "../../../../src/testing/simulator/oracle/rule.ts";
@@ -44,9 +43,7 @@ export function slowNodeCheck(cluster: SimCluster, { options, distance, work }: 
       }
     });
   const cores = (): Core[] => nodes.flatMap(({ core }) => (core === undefined ? [] : [core as unknown as Core]));
-  const isUniform = (): boolean =>
-    new Set(nodes.map(({ build }) => build)).size === 1 &&
-    cores().every((core) => hasFeature(core.state.versions, "handOver"));
+  const isUniform = (): boolean => new Set(nodes.map(({ build }) => build)).size === 1;
   return {
     start() {},
     async finish(until) {

@@ -214,15 +214,6 @@ test("a successor that replays for longer than a TTL renews the open sessions, a
   assert.equal([keptSession(), late.session?.id], [true, id]);
 });
 
-test("below feature level 5, each node stops a query by its own timings", async () => {
-  const { stage, seen, core } = await slowStage(1, 3, 4);
-  const follow = async () => {
-    for await (const _ of liveQuery(core, "shop", "report", { ms: 1500 })) await core.execute("shop", "add", { ms: 0 });
-  };
-  assert.match(await stage.within("the error", outcomeOf(follow()), 30_000), REFUSAL);
-  assert.ok(seen.runs.length > 2, "no report was shared");
-});
-
 test("status has a problem that --wait passes over, and it ends with the refusal after ten minutes", async () => {
   const { stage, core } = await slowStage(1, 3);
   const ask = () => stage.within("the outcome", outcomeOf(core.ask("shop", "report", { ms: 1500 })));

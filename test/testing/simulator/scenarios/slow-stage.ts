@@ -41,7 +41,7 @@ function shopWith(block: (ms: number) => void) {
   });
 }
 
-export async function slowStage(seed: number, nodes: number, level?: number) {
+export async function slowStage(seed: number, nodes: number) {
   /**
    * `runs` has the node of each handler that blocked. `stallMs` is added to the next handler, as a paused process
    * would.
@@ -54,7 +54,7 @@ export async function slowStage(seed: number, nodes: number, level?: number) {
     seen.runs.push(id);
     stage.node(id).host.proc.block(ms);
   };
-  const machineWith = (block: (ms: number) => void) => replicated(withSystem([tally, kv, shopWith(block)], level));
+  const machineWith = (block: (ms: number) => void) => replicated(withSystem([tally, kv, shopWith(block)]));
   const { rules: _, ...parts } = PARTS;
   const stage = new Stage(
     seed,

@@ -2,7 +2,7 @@
  * Calls the address that served the page. A proxy there may give each call to another node.
  * @module
  */
-import { BEHIND_HEADER, type Calls, type Filter, NODE_HEADER, type Refusal, WORK_HEADER } from "../api.ts";
+import { BEHIND_HEADER, type Calls, NODE_HEADER, type Refusal, WORK_HEADER } from "../api.ts";
 import { BASE, store, stored } from "./storage.ts";
 
 const READ_TIMEOUT_MS = 6000;
@@ -80,10 +80,6 @@ export async function read(name: ReadName, input: object): Promise<Answer> {
     tries++;
     try {
       const answer = await post(name, JSON.stringify(input), signal);
-      if (answer.isOld && ((input as Filter).tag ?? (input as Filter).awaits) !== undefined) {
-        const message = "the node that has answered runs an older release, which finds no jobs by tag or by message";
-        throw new CallError({ code: "Busy", message });
-      }
       // If a second node is behind too, the cluster is probably not serving.
       if (!answer.isBehind || !hasSeenOthers || (behind ?? answer).node !== answer.node) return resolve(answer);
       behind = answer;
@@ -111,8 +107,6 @@ interface Answer {
   readonly node: string;
   readonly isBehind: boolean;
   readonly workMs: number;
-  /** Whether the node runs the last release, as one behind a proxy may during an upgrade. */
-  readonly isOld: boolean;
 }
 
 /** @throws {CallError} */
@@ -129,13 +123,7 @@ export async function post(name: keyof Calls, json: string, signal: AbortSignal)
     const node = response.headers.get(NODE_HEADER) ?? "";
     hasSeenOthers ||= node !== (firstNode ??= node);
     const workMs = Number(response.headers.get(WORK_HEADER));
-    return {
-      body,
-      node,
-      isBehind: response.headers.has(BEHIND_HEADER),
-      workMs,
-      isOld: !response.headers.has(WORK_HEADER),
-    };
+    return { body, node, isBehind: response.headers.has(BEHIND_HEADER), workMs };
   }
   if (typeof body?.code === "string") throw new CallError({ ...body, message: String(body.message) });
   const refusal = response && proxyRefusalIn(response);

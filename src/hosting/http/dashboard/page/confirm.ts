@@ -6,7 +6,6 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type CallError, currentSignIn } from "./api-client.ts";
 import { button, el, elWith, notice, userText, type View } from "./html.ts";
 import { report } from "./outcome.ts";
-import { mayBeMadeLater } from "./send.ts";
 
 export interface ConfirmProps {
   readonly title: string;
@@ -81,8 +80,7 @@ export function Confirm(props: ConfirmProps): View {
       const text = explain?.(error) ?? error.message;
       if (!error.outcomeUnknown) return fail("failed", text);
       hadNoAnswer.current = true;
-      const later = mayBeMadeLater() ? " Until the cluster's upgrade is complete, it may also be made later." : "";
-      const doubt = `The change may or may not have been made: ${text}. ${MAY_APPEAR}${later}`;
+      const doubt = `The change may or may not have been made: ${text}. ${MAY_APPEAR}`;
       if (mayDouble?.())
         fail("doubtful", `${doubt} Close this, and while the cluster serves, look before you repeat it.`);
       else fail("failed", `${doubt} Sending it again is safe.`);

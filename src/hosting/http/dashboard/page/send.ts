@@ -19,16 +19,11 @@ const MAX_READING_AGE_MS = 60_000;
 
 /** The latest reading of each node's run, and when it arrived. The node has read its clocks before then. */
 const readings = new Map<string, { readonly clock: ClockReading; readonly at: number }>();
-let latest = { at: Number.NEGATIVE_INFINITY, keepsDeadlines: false };
+let lastOverviewAt = Number.NEGATIVE_INFINITY;
 let underWay = 0;
 
-/** Whether a node of the last release, which ignores deadlines, may still make a change that has had no answer. */
-export function mayBeMadeLater(): boolean {
-  return !latest.keepsDeadlines;
-}
-
-export function noteClocks({ nodes, keepsDeadlines }: Overview): void {
-  latest = { at: performance.now(), keepsDeadlines };
+export function noteClocks({ nodes }: Overview): void {
+  lastOverviewAt = performance.now();
   for (const clock of nodes.flatMap(({ status }) => status?.clock ?? []))
     readings.set(clock.run, { clock, at: performance.now() });
   forgetOldReadings();
@@ -38,12 +33,11 @@ function forgetOldReadings(): void {
   for (const [run, { at }] of readings) if (performance.now() - at > MAX_READING_AGE_MS) readings.delete(run);
 }
 
-/** Every node reaches it within `ms` from now. There is none if only nodes of the last release have answered. */
-function deadlineIn(ms: number): Deadline | undefined {
-  if (performance.now() - latest.at > MAX_READING_AGE_MS)
+/** Every node reaches it within `ms` from now. */
+function deadlineIn(ms: number): Deadline {
+  if (performance.now() - lastOverviewAt > MAX_READING_AGE_MS)
     throw new Error("Nothing was sent, because no node has answered for a minute.");
   forgetOldReadings();
-  if (readings.size === 0 && mayBeMadeLater()) return undefined;
   return [...readings.values()].map(({ clock: { run, monotonicMs, wallMs }, at }) => {
     const aheadMs = performance.now() - at + ms;
     return { run, monotonicMs: monotonicMs + aheadMs, wallMs: wallMs + aheadMs };
@@ -51,7 +45,7 @@ function deadlineIn(ms: number): Deadline | undefined {
 }
 
 /**
- * Sends a change once. When this settles, the change is in the log or never will be, unless `mayBeMadeLater`.
+ * Sends a change once. When this settles, the change is in the log or never will be.
  * @throws {CallError}
  */
 export async function send<Name extends ChangeName>(name: Name, input: Calls[Name][0]): Promise<Calls[Name][1]> {

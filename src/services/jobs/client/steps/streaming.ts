@@ -15,7 +15,7 @@ import { backOff } from "../connection.ts";
 import { uploading } from "../parts.ts";
 import { harmless } from "../stray-rejections.ts";
 import { valuesOf, type WholeValues } from "../stream-events.ts";
-import { type Captured, capture, captureAny, isLarge, markOf, revive } from "../values.ts";
+import { type Captured, captureAny, isLarge, markOf, revive } from "../values.ts";
 import type { StreamSource } from "../work-types.ts";
 import { isUnstorable, newUpload, stagePatiently } from "./attempt-parts.ts";
 import { isTry, scopesOf, type TryScope } from "./delivery.ts";
@@ -147,7 +147,8 @@ class StreamTry {
   add(value: unknown): void {
     this.#check();
     try {
-      const captured = this.#capture(value);
+      const wholeBytes = Math.min(MAX_STEP_RESULT_BYTES, this.#attempt.owner.connection.batchBytes);
+      const captured = captureAny(value, "a streamed value", wholeBytes);
       this.#unsent.push(captured);
       this.#unsentBytes += captured.bytes;
     } catch (error) {
@@ -183,16 +184,6 @@ class StreamTry {
     return (this.#takenBack ??= this.#streams
       .send({ step: this.#scope.name, sent: 0, size: 0 }, isWanted)
       .catch(() => {}));
-  }
-
-  get #maxBytes(): number {
-    return Math.min(STREAM_BATCH_BYTES, this.#attempt.owner.connection.batchBytes);
-  }
-
-  #capture(value: unknown): Captured {
-    const { hasVersion8, connection } = this.#attempt.owner;
-    if (!hasVersion8) return capture(value, "a streamed value before version 8 of the jobs machine", this.#maxBytes);
-    return captureAny(value, "a streamed value", Math.min(MAX_STEP_RESULT_BYTES, connection.batchBytes));
   }
 
   /** A job with an undo still records its running steps after a cancel, so only its source can end this one then. */
@@ -235,7 +226,7 @@ class StreamTry {
       this.#unsent.shift();
       return [{ size: 1, large: first.value, buffers: first.buffers }, first.bytes];
     }
-    const max = this.#maxBytes;
+    const max = Math.min(STREAM_BATCH_BYTES, this.#attempt.owner.connection.batchBytes);
     let [size, bytes] = [0, 0];
     for (; size < this.#unsent.length && (size === 0 || bytes + this.#unsent[size]!.bytes <= max); size++)
       bytes += this.#unsent[size]!.bytes;

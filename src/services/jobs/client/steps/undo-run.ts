@@ -119,13 +119,8 @@ export class UndoRun extends Run implements StepRun, JournalReader {
 
   /** Call when the whole journal has come. Rejects with the error of a failed try. */
   async run(handler: () => unknown): Promise<void> {
-    const { taken, owner } = this.#attempt;
-    const byNote = dueUndos(this.#records);
-    const byStep = byNote.toSorted((a, b) => b.place - a.place);
-    const due = taken.isByStep ? byStep : byNote;
+    const due = dueUndos(this.#records);
     if (due.length === 0) return;
-    // The worker took the job before it could tell its level. It hands the job back, and tells it in the same call.
-    if (owner.hasVersion8 && due.some((undo, index) => undo !== byStep[index])) return;
     this.#target = due[0]!.name;
     for (const record of journalAtStartOf(this.#target, this.#records)) {
       this.#replay.add(record);
@@ -314,7 +309,7 @@ function dueUndos(records: readonly JournalRecord[]): DueUndo[] {
     const { value, buffers } = records[place]!;
     return { name, value: revive(copyOf(value), buffers), place };
   });
-  return undos.reverse();
+  return undos.sort((a, b) => b.place - a.place);
 }
 
 /** The handler may have reached the call only through a failure that a later attempt has forgotten. */
