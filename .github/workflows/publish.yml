@@ -11,8 +11,30 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  release-check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          # The compatibility tests build the last release from its commit.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
+      # The image has Chrome.
+      - name: Install the programs that the release check uses
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes nginx postgresql
+          echo "VIEWSTAMP_POSTGRES=$(find /usr/lib/postgresql -type d -name bin | sort | tail -n 1)" >> "$GITHUB_ENV"
+      - run: npm ci
+      # With --strict, a missing program or right fails the run.
+      - run: sudo --preserve-env --set-home env "PATH=$PATH" npm run release:check -- --strict
+
   publish:
-    needs: test
+    needs: [test, release-check]
     runs-on: ubuntu-latest
     timeout-minutes: 15
     environment: release
