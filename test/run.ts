@@ -9,7 +9,7 @@ import { killAll } from "./gate/process.ts";
 import { type Job, runJobs } from "./gate/queue.ts";
 import { Report } from "./gate/report.ts";
 import { filesOf, jobOf, type Level, testJobs } from "./gate/suites.ts";
-import { getRuntime, presentRuntimes, type Runtime, root, runtimeNames, thisRuntime } from "./runtimes.ts";
+import { getRuntime, presentRuntimes, type Runtime, root, runtimeNames, thisRuntime, whyMissing } from "./runtimes.ts";
 
 const USAGE = `npm test                 types, the central suites on virtual time, and a real cluster on each runtime
 npm test -- --all        every *.test.ts, the linter and the packed package
@@ -36,6 +36,8 @@ async function main(): Promise<void> {
   const level = (["full", "release", "all"] as const).find((name) => options[name]) ?? (prefixes[0] ? "all" : "short");
   const runtimes = runtimesOf(options.runtime?.split(",") ?? presentRuntimes());
   for (const { name, version } of runtimes) console.log(`${name.padEnd(4)} ${version}`);
+  for (const name of options.runtime === undefined ? runtimeNames : [])
+    if (!runtimes.some((runtime) => runtime.name === name)) console.log(`passed over, because ${whyMissing(name)}`);
   process.env["VIEWSTAMP_CACHE"] ??= level === "full" ? "both" : "on";
   if (level === "full") console.log(`VIEWSTAMP_SEED=${(process.env["VIEWSTAMP_SEED"] ??= `${randomInt(2 ** 31)}`)}`);
   const report = new Report(options.strict);

@@ -20,15 +20,32 @@ export const root: string = fileURLToPath(new URL("..", import.meta.url));
 
 const OWN_NAME = (["bun", "deno"] as const).find((name) => name in process.versions) ?? "node";
 
-/**
- * The runtime of that name, or undefined when this machine does not have it.
- * The command starts the real binary: killing a wrapper would leave the runtime alive.
- */
-export function findRuntime(name: RuntimeName): Runtime | undefined {
+/** The oldest versions that viewstamp supports (docs/installing.md). */
+const OLDEST: Record<RuntimeName, string> = { node: "26", bun: "1.4.4", deno: "2.9" };
+
+/** The command starts the real binary: killing a wrapper would leave the runtime alive. */
+function installed(name: RuntimeName): Runtime | undefined {
   const binary = name === OWN_NAME ? process.execPath : binaries[name]();
   if (binary === undefined) return undefined;
   const version = name === OWN_NAME ? process.versions[name] : versionOf(binary);
   return version === undefined ? undefined : { name, command: [binary, ...FLAGS[name]], version };
+}
+
+function isTooOld({ name, version }: Runtime): boolean {
+  return version.localeCompare(OLDEST[name], "en", { numeric: true }) < 0;
+}
+
+/** The runtime of that name, or undefined when this machine has none or one that is too old. */
+export function findRuntime(name: RuntimeName): Runtime | undefined {
+  const runtime = installed(name);
+  return runtime === undefined || isTooOld(runtime) ? undefined : runtime;
+}
+
+/** Why {@link findRuntime} finds none of that name. */
+export function whyMissing(name: RuntimeName): string {
+  const old = installed(name);
+  if (old === undefined) return `${name} is not installed`;
+  return `${name} ${old.version} at ${old.command[0]} is too old: the tests need ${OLDEST[name]} or later`;
 }
 
 /**
@@ -45,7 +62,7 @@ export function presentRuntimes(): RuntimeName[] {
 /** Like {@link findRuntime}, for runtimes that `npm ci` always brings. */
 export function getRuntime(name: RuntimeName): Runtime {
   const runtime = findRuntime(name);
-  if (runtime === undefined) throw new Error(`${name} is not installed; run npm ci`);
+  if (runtime === undefined) throw new Error(`${whyMissing(name)}${name === "node" ? "" : "; run npm ci"}`);
   return runtime;
 }
 

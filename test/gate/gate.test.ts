@@ -1,11 +1,11 @@
 // The gate itself: what it must not believe, and what it must not leave behind.
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { suite } from "uvu";
 import * as assert from "uvu/assert";
 import { HANG_MS } from "../harness/within.ts";
-import { thisRuntime } from "../runtimes.ts";
+import { getRuntime, thisRuntime } from "../runtimes.ts";
 import { CAN_LIST_PROCESSES, type Outcome, runCommand, survivors } from "./process.ts";
 import { runJobs } from "./queue.ts";
 import { judgeCommand, judgeSuite, Report } from "./report.ts";
@@ -154,6 +154,26 @@ gate("takes a path in any spelling, and refuses a prefix that matches nothing", 
   const { code, output } = await run("test/kernel/paxos/", "test/pxos/");
   assert.is(code, 1);
   assert.match(output, 'nothing at this level begins with "test/pxos/"');
+});
+
+gate("passes over a Node that is too old and says so, and refuses one that is asked for", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "viewstamp-old-node-"));
+  const mock = '#!/bin/sh\ncase "$1" in -p) echo "$0";; --version) echo v20.19.0;; *) exit 9;; esac\n';
+  writeFileSync(join(folder, "node"), mock, { mode: 0o755 });
+  const run = (...args: string[]) =>
+    runCommand([...getRuntime("deno").command, "test/run.ts", "test/kernel/util/crc32", ...args], {
+      limitMs: HANG_MS,
+      env: { PATH: `${folder}${delimiter}${process.env["PATH"]}` },
+    });
+  try {
+    const reason = `node 20.19.0 at ${join(folder, "node")} is too old: the tests need 26 or later`;
+    const [passedOver, asked] = await Promise.all([run(), run("--runtime=node")]);
+    assert.equal([passedOver.code, asked.code], [0, 1], passedOver.output);
+    assert.match(passedOver.output, `passed over, because ${reason}`);
+    assert.match(asked.output, reason);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 });
 
 gate("names only folders and suites that exist", () => {

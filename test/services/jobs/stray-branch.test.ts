@@ -3,8 +3,9 @@ import { join } from "node:path";
 import { buildSync } from "esbuild";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { condition, needing } from "../../harness/needs.ts";
 import { commandFor } from "../../harness/program.ts";
-import { getRuntime, root, thisRuntime } from "../../runtimes.ts";
+import { findRuntime, root, thisRuntime } from "../../runtimes.ts";
 
 test("a cancel beside a branch does not end the process, and another unhandled rejection still does", () => {
   const [binary, ...args] = commandFor(thisRuntime(), join(root, "test/services/jobs/stray-branch.ts"));
@@ -14,8 +15,10 @@ test("a cancel beside a branch does not end the process, and another unhandled r
   assert.match(stderr, /rror: the application's own/);
 });
 
-test("two copies of the package change nothing for other rejections, in any mode of Node", () => {
-  const [node] = getRuntime("node").command;
+const node = findRuntime("node")?.command[0];
+const withNode = needing(test, condition("Node", node !== undefined));
+
+withNode("two copies of the package change nothing for other rejections, in any mode of Node", () => {
   const entryPoints = [join(root, "src/services/jobs/client/stray-rejections.ts")];
   const [{ text }] = buildSync({ entryPoints, bundle: true, write: false, globalName: "copy" }).outputFiles;
   const outcome = (mode: string, copies: number) => {
