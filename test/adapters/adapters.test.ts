@@ -156,6 +156,26 @@ for (const [version, Keyv] of Object.entries({ 5: Keyv5, 6: Keyv6 })) {
     assert.ok((await client.getWithTtl("keyv/a%2Fb/k")).expiresInMs <= 600_001);
   });
 
+  test(`keyv ${version}: a value that is too large fails, and leaves no outdated value`, async () => {
+    await using cluster = await startCluster({ nodes: 1, machine: kv });
+    const cache = new Keyv({ store: keyvStore(await cluster.connect()) });
+    const errors = [];
+    cache.on("error", (error) => errors.push(error));
+    const [fits, tooLarge] = ["x".repeat(65_000), "x".repeat(65_537)];
+    await cache.set("page", fits);
+    assert.is(await cache.get("page"), fits);
+
+    assert.is(await cache.set("page", tooLarge), false);
+    assert.is(errors[0].code, "InvalidInput");
+    assert.match(errors[0].message, "the limit is 65536");
+    assert.is(await cache.get("page"), undefined);
+
+    await Promise.all([cache.set("page", "earlier"), cache.set("page", tooLarge)]);
+    assert.is(await cache.get("page"), undefined);
+    await Promise.all([cache.set("page", tooLarge), cache.set("page", "later")]);
+    assert.is(await cache.get("page"), "later");
+  });
+
   testWithSockets(`keyv ${version}: batches and concurrent calls beyond the client's limit lose nothing`, async () => {
     await using cluster = await startCluster({ nodes: 1, machine: kv });
     for (const options of [{}, { maxOutstanding: 100 }]) {

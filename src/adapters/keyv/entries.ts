@@ -5,9 +5,9 @@
 import { asOneWrite, writesOf } from "../../kernel/client/accepting.ts";
 import type { CallsOf } from "../../kernel/client/connect.ts";
 import type { CallOptions } from "../../kernel/client/contract.ts";
-import { hasCode } from "../../kernel/protocol/errors.ts";
+import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { KvDelete, KvEntry, KvValue, KvVersioned, kv } from "../../services/kv/machine.ts";
-import { MAX_KEY_LENGTH } from "../../services/kv/values.ts";
+import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, weightOf } from "../../services/kv/values.ts";
 import { type Throttle, throttleOf } from "./throttle.ts";
 
 type Calls = CallsOf<typeof kv>;
@@ -50,7 +50,16 @@ export class Entries {
   }
 
   set(keys: Keys, value: KvValue, ttlMs: number | undefined): Promise<void> {
-    return this.#write((options) => this.#set(keys, value, ttlMs, options));
+    const isTooLarge = (typeof value === "string" || value instanceof Uint8Array) && weightOf(value) > MAX_VALUE_BYTES;
+    return isTooLarge ? this.#refuse(keys, value) : this.#write((options) => this.#set(keys, value, ttlMs, options));
+  }
+
+  /** No repeat of such a `set` can succeed, so a cache would serve the outdated value for as long as it lasts. */
+  async #refuse(keys: Keys, value: KvValue): Promise<never> {
+    await this.delete(keys);
+    const [max, unit] = typeof value === "string" ? [MAX_VALUE_BYTES / 2, "characters"] : [MAX_VALUE_BYTES, "bytes"];
+    const text = `the serialized value has ${value.length} ${unit}, and the limit is ${max}`;
+    throw new ViewstampError("InvalidInput", `${text}; the key's outdated value was deleted`);
   }
 
   async #set([key, ...oldKeys]: Keys, value: KvValue, ttlMs: number | undefined, options: Options): Promise<void> {

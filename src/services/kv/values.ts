@@ -124,6 +124,7 @@ export function entryBytes(key: string, value: KvValue = ""): number {
   return key.length * 2 + weightOf(value) + ENTRY_BYTES;
 }
 
-function weightOf(value: KvValue): number {
+/** The bytes that count towards `MAX_VALUE_BYTES`. */
+export function weightOf(value: KvValue): number {
   return typeof value === "string" ? value.length * 2 : value.length;
 }
