@@ -78,6 +78,7 @@ const CLAIMS = {
     says`| probeMs | ${webSocket("probeMs")} |`,
     says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
   ],
+  "guides/adapters": [says`A value may have ${kv("MAX_VALUE_BYTES") / 2} characters`],
   "reference/client": [says`It has 1 to ${src("kernel/protocol/subject")("MAX_SUBJECT_LENGTH")} characters`],
   "reference/kv": [
     says`Any string of up to ${kv("MAX_KEY_LENGTH")} characters`,
@@ -108,7 +109,8 @@ const CLAIMS = {
     says`| a result of singleFlight | ${src("services/locks/machine/flight-messages")("MAX_RESULT_BYTES")} |`,
 
     says`| a key | ${kv("MAX_KEY_LENGTH")} characters`,
-    says`a channel's message | ${kv("MAX_VALUE_BYTES")} of bytes, or a string of ${kv("MAX_VALUE_BYTES") / 2} characters`,
+    says`| a value | ${kv("MAX_VALUE_BYTES")} of bytes, or a string of ${kv("MAX_VALUE_BYTES") / 2} characters`,
+    says`a channel's message | ${kv("MAX_VALUE_BYTES")} of bytes, or ${kv("MAX_VALUE_BYTES") / 2} characters of JSON`,
     says`| a key's ttlMs | ${kv("MAX_TTL_MS")} |`,
     says`| one transact | ${kvSchemas("MAX_BATCH")} checks and ${kvSchemas("MAX_BATCH")} writes`,
     says`| one commit | ${src("services/commit/calls")("MAX_COMMIT_ITEMS")} items`,
