@@ -110,6 +110,38 @@ test("a new field without a new version is refused, and gets its first value onc
   }
 });
 
+for (const [kind, seats] of [
+  ["with tables", () => new Table()],
+  ["without tables", () => new Map()],
+] as const) {
+  test(`a new field inside a stored object of a state ${kind} is refused, and migrate then adds it`, async () => {
+    const data = newDirectory();
+    const initWith = (more) => () => ({ seats: seats(), stats: { today: { bids: 0, ...more } } });
+    const old = boxOf(1, initWith({}), (state) => ++state.stats.today.bids);
+    await book(data, old, "a");
+    const added = boxOf(2, initWith({ last: 100 }), (state) => ++state.stats.today.last, 1);
+    assert.match(await refusalOf(book(data, added, "b")), /^WrongMachine: .*"stats.today.last".*\["stats.today"\]/);
+    const migrate = (state) => ({ ...state, stats: { today: { ...state.stats.today, last: 100 } } });
+    assert.equal(await book(data, defineMachine({ ...added, previous: old, migrate } as never), "b"), [1, 101]);
+  });
+
+  test(`an object of a state ${kind} that is declared partial gets no deleted key back`, async () => {
+    const data = newDirectory();
+    const before = () => ({ seats: seats(), stock: { apple: 1, pear: 1 } });
+    await book(
+      data,
+      boxOf(1, before, ({ stock }) => delete stock.pear),
+      "a",
+    );
+    const show = (state) => `${Object.keys(state.stock)} ${state.last}`;
+    assert.equal(await book(data, boxOf(1, before, show), "b"), [true, "apple undefined"]);
+    const later = boxOf(2, () => ({ ...before(), last: 100 }), show, 1);
+    assert.match(await refusalOf(book(data, later, "b")), 'checks: { partial: ["stock"] }');
+    const declared = defineMachine({ ...later, since: 1, checks: { partial: ["stock"] } });
+    assert.equal(await book(data, declared, "b"), [true, "apple 100"]);
+  });
+}
+
 test("a renamed table is refused instead of served as empty, and previous and migrate then keep its rows", async () => {
   const data = newDirectory();
   const old = defineMachine({

@@ -127,6 +127,37 @@ test("a removed or renamed table, or a field that has become one, blocks the swi
   }
 });
 
+test("a new field inside a stored object blocks the switch, for a node that got its state from a peer", () => {
+  const old = box({ init: () => ({ stats: { bids: 0 } }) });
+  const host = standIn(old, box({ version: 2, since: 1, init: () => ({ stats: { bids: 0, asks: 0 } }) }));
+  assert.not.ok(host.machine.upgrade(at(2)));
+  assert.match(host.faults[0].error.message, '"stats.asks", which the stored state lacks');
+});
+
+test("a state that its commands have reshaped takes an edit, at most with its objects declared partial", () => {
+  const cyclic = (node = { next: {} }) => Object.assign(node, { next: node });
+  const programs = [
+    [() => ({ name: "ada" }), (state) => (state.it = null)],
+    [() => new Map([["ada", { n: 1 }]]), ({ it }) => it.clear()],
+    [() => [{ n: 1 }], ({ it }) => it.pop()],
+    [() => ({ n: 1, note: undefined }), ({ it }) => delete it.note],
+    [() => ({ n: 1 }), ({ it }) => (it.n = undefined)],
+    [() => ({}), ({ it }) => (it.ada = { n: 1 })],
+    [() => cyclic(), () => {}],
+    [() => ({ ada: 1 }), ({ it }) => delete it.ada, ["it"]],
+    [() => ({ phase: { bids: 0 } }), ({ it }) => (it.phase = { winner: "ada" }), ["it.phase"]],
+  ] as const;
+  for (const [it, run, partial = []] of programs) {
+    const fields = { init: () => ({ it: it() }), ...running((state) => void run(state)) };
+    const old = hostAt(box(fields));
+    old.value("box", "run");
+    const edited = box({ ...fields, version: 2, since: 1, checks: { partial } });
+    const { machine } = hostAt(edited).restore(drain(old.machine.snapshot()));
+    assert.equal([machine.misfit(), machine.upgrade(at(2))], [undefined, true], String(run));
+  }
+  for (const partial of [true, "it", [1]]) throwsCode(() => box({ checks: { partial } }), "InvalidOptions", /partial/);
+});
+
 test("a command for the server does not run for a caller that only the old code has admitted", () => {
   const commands = { run: command(v.any(), () => "ran", { allow: "server" }) };
   const host = standIn(box({}), box({ version: 2, since: 1, commands }));

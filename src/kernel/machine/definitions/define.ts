@@ -256,7 +256,7 @@ const fields: ReadonlySet<PropertyKey> = new Set([
   ...optionalFunctions,
 ]);
 
-export const CHECKS: readonly string[] = ["clock", "randomness", "rows", "fields", "state"];
+export const CHECKS: readonly string[] = ["clock", "randomness", "rows", "fields", "state", "partial"];
 
 /** Each part of a pair requires the other. */
 const pairs = [
@@ -323,9 +323,14 @@ function checkDefinition(definition: Unchecked): void {
   checkPrevious(of, definition);
   checkIndexes(of, definition["indexes"]);
   const { checks = {} } = definition;
+  const { partial = [], ...switches } = Object(checks);
   demand(
-    isRecord(checks) && Object.values(checks).every((isOn) => typeof isOn === "boolean"),
-    `checks of ${of} must be an object with true or false for any of ${CHECKS.join(", ")}`,
+    isRecord(checks) && Object.values(switches).every((isOn) => typeof isOn === "boolean"),
+    `checks of ${of} must be an object with true or false for any of ${CHECKS.slice(0, -1).join(", ")}`,
+  );
+  demand(
+    Array.isArray(partial) && partial.every((path) => typeof path === "string"),
+    `checks.partial of ${of} must list paths in the state, such as ["stock", "game.phase"]`,
   );
   checkClientParts(of, definition["client"] ?? {});
 }

@@ -535,6 +535,9 @@ export interface MachineParts<State, Notice, Previous> {
    * needs a new version. Without `fields`, a state may lack fields of `init` other than tables, which suits a machine
    * that deletes such fields. `state` only warns of a state that is not plain data.
    *
+   * An edit with `since` is refused if a stored object lacks a field that it has in `init`. `partial` lists the objects
+   * whose fields your commands delete or replace, such as `["stock", "game.phase"]`. These stay as they are.
+   *
    * The `state` check examines only the first 10,000 values. It skips the rows of tables, and machines with their own
    * `snapshot`.
    *
@@ -549,7 +552,9 @@ export interface MachineParts<State, Notice, Previous> {
    * in a long loop, change bytes through their row, as in `row.bytes[0] = 1`.
    * @default every check is on
    */
-  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields" | "state"]?: boolean };
+  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields" | "state"]?: boolean } & {
+    readonly partial?: readonly string[];
+  };
   /** How clients send calls and report refusals. */
   readonly client?: ClientParts;
 }
@@ -625,7 +630,9 @@ export interface AnyMachine {
   /** Converts the previous version's state into this version's. */
   readonly migrate?: (state: never) => object;
   /** The checks that are turned off. */
-  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields" | "state"]?: boolean };
+  readonly checks?: { readonly [Check in "clock" | "randomness" | "rows" | "fields" | "state"]?: boolean } & {
+    readonly partial?: readonly string[];
+  };
   /** How clients send calls and report refusals. */
   readonly client?: ClientParts;
 }

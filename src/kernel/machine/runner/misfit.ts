@@ -7,7 +7,7 @@ import { standsIn } from "../definitions/chain.ts";
 import { declaredFields } from "../state.ts";
 import { tableNames } from "../tables/table-state.ts";
 import type { MachineInstance } from "./instance.ts";
-import { missingFields } from "./new-fields.ts";
+import { missingFields, nestedMisfit } from "./new-fields.ts";
 
 /** The edit, and the way on. A machine with its own `snapshot` decides in `restore` what its state has. */
 export function misfitOf(machine: MachineInstance): string | undefined {
@@ -20,7 +20,7 @@ export function misfitOf(machine: MachineInstance): string | undefined {
     // The switch is blocked, so handlers would use the empty table for good, beside the one that has the rows.
     const added = missing.find((field) => tables.includes(field));
     const removed = machine.tables?.names.find((table) => !tables.includes(table));
-    if (added === undefined || removed === undefined) return undefined;
+    if (added === undefined || removed === undefined) return nestedMisfit(parts, empty, machine.view());
     return `init of machine "${name}" has the new table "${added}", and lacks the stored table "${removed}". Put that back, or use previous and migrate to rename or delete it`;
   }
   // A handler fails on a missing table, but computes with a missing field.

@@ -4,6 +4,8 @@
  * @module
  */
 import { encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";
+import type { Parts } from "../definitions/parts.ts";
+import { isObject } from "../plain/data.ts";
 import { rowsOf } from "../tables/table.ts";
 
 export type Fields = Record<string | symbol, unknown>;
@@ -12,6 +14,27 @@ export type Fields = Record<string | symbol, unknown>;
 export function missingFields(empty: object, state: object): string[] {
   if (Symbol.iterator in empty || Symbol.iterator in state) return [];
   return Object.entries(empty).flatMap(([name, value]) => (value === undefined || name in state ? [] : name));
+}
+
+/**
+ * The refusal of an edit whose `init` has a field that a stored object lacks. Nothing tells a new field from a key that
+ * a command has deleted, so neither adding it nor leaving it out is safe.
+ */
+export function nestedMisfit({ name, checks, snapshot }: Parts, empty: Fields, state: object): string | undefined {
+  if (checks?.fields === false || snapshot !== undefined) return undefined;
+  // A map's iteration includes the entries that are added meanwhile, and each object once.
+  const objects = new Map([[empty, { stored: state as Fields, path: "" }]]);
+  for (const [initial, { stored, path }] of objects) {
+    const [field] = path === "" ? [] : missingFields(initial, stored);
+    if (field !== undefined)
+      return `init of machine "${name}" has the field "${path}.${field}", which the stored state lacks. To add it, move it to the top level of the state, or use previous and migrate. If your commands delete or replace the fields of that object, add checks: { partial: ["${path}"] } to the machine`;
+    for (const [key, value] of Symbol.iterator in initial ? [] : Object.entries(initial)) {
+      const inner = { stored: stored[key] as Fields, path: path === "" ? key : `${path}.${key}` };
+      if (isObject(value) && isObject(inner.stored) && !checks?.partial?.includes(inner.path))
+        objects.getOrInsert(value as Fields, inner);
+    }
+  }
+  return undefined;
 }
 
 export interface NewFields {
