@@ -79,6 +79,8 @@ export class SimNode {
   isStopping = false;
   /** Set while an edit is deployed, in which nodes with different code may rightly diverge. */
   runsEdits = false;
+  /** Whether this `WrongMachine` is right for the build that has started. The node then stays down. */
+  isMisfit: ((text: string) => boolean) | undefined;
   /** While this is set, the node computes wrong replies and calls this for each. */
   miscomputes: (() => void) | undefined;
 
@@ -304,7 +306,8 @@ export class SimNode {
       error?.code === "Diverged" &&
       this.#setup.oracle.facts.node(this.id).hasMiscomputed;
     const wasPart = this.#core?.view !== undefined;
-    if (error?.code === "WrongMachine" && !wasPart && this.started < this.#newestBuildRun) this.#refused();
+    if (error?.code === "WrongMachine" && this.isMisfit?.(error.text)) this.#newestBuildRun = this.started - 1;
+    else if (error?.code === "WrongMachine" && !wasPart && this.started < this.#newestBuildRun) this.#refused();
     // The operator of a single node follows the error's advice and restores the old build.
     else if (isOwnFault) this.miscomputes = undefined;
     else if (error !== undefined && BUGS.includes(error.code))

@@ -18,7 +18,7 @@ import { SimCluster } from "../../../../src/testing/simulator/world/cluster.ts";
 import type { SimNode } from "../../../../src/testing/simulator/world/node.ts";
 import { Random } from "../../../../src/testing/simulator/world/random.ts";
 import { drained } from "../fast-parts.ts";
-import { type Build, generateBuilds, machineOf } from "./edits.ts";
+import { type Build, generateBuilds, machineOf, refusalOf } from "./edits.ts";
 import { type Row, Shoppers } from "./shoppers.ts";
 
 /** These rules assume that all nodes compute the same results. */
@@ -62,10 +62,10 @@ class Run {
     this.#random = random;
     this.#style = random.pick(["orderly", "orderly", "kills in turn", "any order", "any order"] as const);
     const builds = generateBuilds(random, this.#style === "kills in turn" || random.chance(0.25));
-    const { edits, branches, dropsTable, hasTables } = builds.at(-1);
+    const { edits, branches, dropsTable, nestsField, hasTables } = builds.at(-1);
     const nodes = random.pick([1, 2, 3, 3, 3, 3, 3, 5]);
     this.#builds = builds;
-    this.#last = builds.length - Number(dropsTable);
+    this.#last = builds.length - Number(dropsTable || nestsField);
     this.kinds = new Set([this.#style, `${nodes} nodes`, branches ? "branch" : "no branch", ...Object.keys(edits)]);
     this.kinds.add(dropsTable ? "dropped table" : hasTables ? "tables" : "plain");
     const machines = builds.map(machineOf);
@@ -101,7 +101,15 @@ class Run {
       },
       tracing,
     );
-    for (const node of this.cluster.nodes) node.runsEdits = true;
+    for (const node of this.cluster.nodes) {
+      node.runsEdits = true;
+      node.isMisfit = (text) => {
+        if (!refusalOf(builds[node.started - 1])?.test(text)) return false;
+        this.kinds.add(nestsField ? "nested field refused" : "renamed table refused");
+        node.build = this.#last;
+        return true;
+      };
+    }
   }
 
   get #watch(): Rule {
@@ -158,6 +166,8 @@ class Run {
     for (const { core } of nodes) {
       this.#shoppers.check(new Map(askState(core.state, "shop", "rows", undefined) as [string, Row][]));
       if (askState(core.state, "shop", "archived", undefined) !== 1) this.cluster.violated(LAW, "a table is lost");
+      const { orders, ...others } = askState(core.state, "shop", "objects", undefined) as { orders: number };
+      if (orders > 0 && Object.keys(others).length > 0) this.cluster.violated(LAW, `has ${Object.entries(others)}`);
       if (core.state.hash !== nodes[0].core.state.hash) this.cluster.violated(LAW, "the nodes' results differ");
     }
     if (this.#style === "kills in turn" && this.kinds.has("only old nodes execute") && this.#builds.length === 2)
@@ -181,9 +191,22 @@ class Run {
       await this.#pause();
       node.build = rollsBack ? before : build;
       node.start();
+      const isRefused = await this.#isRefused(node);
+      if (isRefused) node.start();
       await this.#untilHealthy();
       await this.#pause();
+      if (isRefused) return;
     }
+  }
+
+  /** A table that an earlier build has added is new only to a node whose snapshot is from before that switch. */
+  async #isRefused(node: SimNode): Promise<boolean> {
+    const build = this.#builds[node.started - 1];
+    if (refusalOf(build) === undefined) return false;
+    await this.#until(`${node.id} starts or refuses`, () => !node.up || node.core !== undefined);
+    if (node.up && (build.nestsField || build.edits["table"] === build.version))
+      this.cluster.violated(LAW, `${node.id} starts with a build that does not fit its state`);
+    return !node.up;
   }
 
   /** Afterwards the operator does as the messages say, and starts the code that has served last. */

@@ -25,26 +25,37 @@ export interface Build {
   readonly branches: boolean;
   /** The file lacks a stored table, so the cluster never switches to it. */
   readonly dropsTable: boolean;
+  /** The file has a new field inside a stored object, so no node starts with it. */
+  readonly nestsField: boolean;
+}
+
+/** What a node says if it refuses to start with this build. A dropped table beside a new one looks like a rename. */
+export function refusalOf({ edits, dropsTable, nestsField }: Build): RegExp | undefined {
+  if (nestsField) return /has the field "stats.returns", which the stored state lacks/;
+  return dropsTable && "table" in edits ? /new table "audit", and lacks the stored table "archive"/ : undefined;
 }
 
 export function generateBuilds(random: Random, branches: boolean): Build[] {
-  const base = { hasTables: random.chance(0.75), beganWithAllow: random.chance(0.3), branches, dropsTable: false };
-  const builds: Build[] = [{ ...base, version: 1, edits: {} }];
+  const base = { hasTables: random.chance(0.75), beganWithAllow: random.chance(0.3), branches };
+  const builds: Build[] = [{ ...base, version: 1, edits: {}, dropsTable: false, nestsField: false }];
+  const misfits = random.fork("misfits");
   const left = random.shuffle(EDITS.filter((edit) => base.hasTables || (edit !== "table" && edit !== "index")));
   for (let count = random.pick([1, 1, 2]); count > 0; count--) {
     const before = builds.at(-1);
     const version = before.version + random.pick([1, 1, 3]);
     const made = left.splice(0, random.pick([1, 1, 2, 5])).map((edit) => [edit, version]);
     const edits = { ...before.edits, ...Object.fromEntries(made) };
-    // A file that also adds a table looks like a rename, with which no node starts.
-    const dropsTable = count === 1 && base.hasTables && random.chance(0.1) && !("table" in edits);
-    builds.push({ ...base, version, edits, dropsTable });
+    const dropsTable =
+      count === 1 && base.hasTables && (random.chance(0.1) || ("table" in edits && misfits.chance(0.3)));
+    const nestsField = count === 1 && !dropsTable && misfits.chance(0.08);
+    builds.push({ ...base, version, edits, dropsTable, nestsField });
   }
   return builds;
 }
 
 /** Every handler adds rows that nothing changes later, so whatever a client has once seen must stay. */
-export function machineOf({ version, hasTables, beganWithAllow, edits, branches, dropsTable }: Build): AnyMachine {
+export function machineOf(build: Build): AnyMachine {
+  const { version, hasTables, beganWithAllow, edits, branches, dropsTable, nestsField } = build;
   const has = (edit: string) => edit in edits;
   const on = (edit: string, ctx) => has(edit) && (!branches || ctx.version >= edits[edit]);
   const map = () => (hasTables ? new Table() : new Map());
@@ -60,10 +71,12 @@ export function machineOf({ version, hasTables, beganWithAllow, edits, branches,
   return defineMachine({
     name: "shop",
     version,
-    ...(version > 1 && { since: 1 }),
+    ...(version > 1 && { since: 1, checks: { partial: ["stock"] } }),
     init: () => ({
       rows: map(),
       holds: map(),
+      stock: { sample: 1 },
+      stats: { orders: 0, ...(nestsField && { returns: 0 }) },
       ...(!dropsTable && { archive: hasTables ? new Table([["old", 1]]) : new Map([["old", 1]]) }),
       ...(has("field") && { tickets: { last: 100 } }),
       ...(has("table") && { audit: new Table() }),
@@ -83,6 +96,9 @@ export function machineOf({ version, hasTables, beganWithAllow, edits, branches,
             ...(on("table", ctx) && { audited: state.audit.set(id, price).size }),
           });
           state.holds.set(id, ctx.now + 300);
+          state.stats.orders++;
+          if (nestsField) state.stats.returns++;
+          delete state.stock.sample;
           return { id, price };
         },
         allow(has("allow") ? (_state, _input, ctx) => !on("allow", ctx) || ctx.subject !== "eve" : "user"),
@@ -104,6 +120,7 @@ export function machineOf({ version, hasTables, beganWithAllow, edits, branches,
     queries: {
       rows: query(v.undefined(), ({ rows }: Shop) => [...rows], allow("anyone")),
       row: query(v.string(), ({ rows }: Shop, id) => rows.get(id), allow("anyone")),
+      objects: query(v.undefined(), ({ stock, stats }: Shop) => ({ ...stock, ...stats }), allow("anyone")),
       archived: query(v.undefined(), ({ archive }: Shop) => archive.size, allow("anyone")),
       ...(has("query") && { count: query(v.undefined(), ({ rows }: Shop) => rows.size, allow("anyone")) }),
     },
