@@ -60,6 +60,16 @@ test("the gauges are those of a primary with the built-in machines", async () =>
   );
 });
 
+test("the rules for machines warn of what follows the runtime's version of Unicode", () => {
+  const avoided = sectionOf("machines", "What differs between engines")
+    .match(/^\|[^|]*/gm)
+    .join();
+  assert.equal(
+    ["toLowerCase", "toUpperCase", "normalize", "localeCompare", "\\p{"].filter((name) => !avoided.includes(name)),
+    [],
+  );
+});
+
 test("the help of every error code leads to an entry", () => {
   const codes = namesIn(read("src/kernel/protocol/errors.ts"), /(?<=^ {2}\| ")\w+/gm);
   const entries = namesIn(read("docs/reference/errors.md"), /(?<=^### )\w+/gm);

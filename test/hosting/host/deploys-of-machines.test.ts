@@ -27,7 +27,7 @@ const counter = defineMachine({
   },
 });
 
-const recipe = readFileSync(join(root, "docs/operations/upgrading.md"), "utf8").split("## Retiring a machine")[1];
+const recipe = readFileSync(join(root, "docs/reference/machines.md"), "utf8").split("## Retiring a machine")[1];
 const [retired, empty] = recipe
   .match(/^defineMachine.*/gm)!
   .map((code) => new Function("defineMachine", "counter1", `return ${code}`)(defineMachine, counter));

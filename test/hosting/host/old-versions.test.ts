@@ -11,10 +11,10 @@ import { samplesIn } from "../../house/samples.ts";
 import { root } from "../../runtimes.ts";
 import { closeAll, newDirectory, opened } from "./support.ts";
 
-const manual = readFileSync(join(root, "docs/operations/upgrading.md"), "utf8");
+const manual = readFileSync(join(root, "docs/reference/machines.md"), "utf8");
 
 function printedUnder(heading, previous = undefined) {
-  const [{ code }] = samplesIn("upgrading.md", manual.slice(manual.indexOf(`## ${heading}`)));
+  const [{ code }] = samplesIn("machines.md", manual.slice(manual.indexOf(`## ${heading}`)));
   const body = code.replace(/^import .*|^export /gm, "");
   return new Function("v", "command", "defineMachine", "previous", `${body}; return counter`)(
     v,
@@ -50,7 +50,7 @@ test.after.each(closeAll);
 
 test("the manual's edit and its conversion both keep the data", async () => {
   const data = await fiveEuros();
-  const edited = printedUnder("Your machine");
+  const edited = printedUnder("Edits");
   assert.equal(await run(data, edited), { count: 5, warnings: [], notes: [] });
   await using app = await opened({ data, machines: [printedUnder("Convert the state", edited)] });
   assert.is(await app.machines.counter.addCents(1), 501);
