@@ -28,7 +28,7 @@ function quotaOf({ value = "v".repeat(60_000), given = {}, peer = {} }) {
   const meter = new StateMeter(state, coreOptionsOf(given, 1, 128 * MIB, 512 * MIB));
   meter.setPeerQuota("b", peer);
   while (meter.advance(0, undefined, () => new Slice(100)));
-  const gauges = driver.machine.quotaPolicy.gauges(meter.usage({ acceptors: [{ id: "b" }] }), []);
+  const gauges = driver.machine.memory.policy.gauges(meter.usage({ acceptors: [{ id: "b" }] }), []);
   return gauges.find(({ name }) => name === "state_bytes").limit / MIB;
 }
 

@@ -7,6 +7,7 @@ import { decodeReply, encodeCall } from "../../src/kernel/protocol/calls.ts";
 import { versionOf } from "../../src/kernel/protocol/machine-versions.ts";
 import { withSystem } from "../../src/services/assembly/machines.ts";
 import { COMMIT_LEVELS } from "../../src/services/commit/levels.ts";
+import { JobMemory } from "../../src/services/jobs/admission/job-memory.ts";
 
 /**
  * Short inputs cost most in rows and indexes, and long ones in copies and decoded values. `mixed` chooses each time.
@@ -91,7 +92,8 @@ export class Driver {
 
   /** What counts towards the quota, and that with what can be dropped. */
   account() {
-    const { bytes, droppableBytes } = this.machine.memory.counted();
+    const { bytes } = this.machine.memory.counted();
+    const { droppableBytes } = new JobMemory(this.machine.memory).figures();
     const live = [...this.machine.memory.measure()].reduce((sum, step) => sum + step.bytes, bytes);
     return { live, all: live + droppableBytes };
   }

@@ -17,19 +17,21 @@ const [A, queue] = ["1.1", "q"];
 const WORKER = { host: "h", level: 4 };
 const { account } = new Replica().machine.snapshot;
 
+const countsOf = (state) => ({ ...account.count(state), ...account.figures(state) });
+
 function dropAll(replica: Replica): void {
   while (replica.state.droppableBytes > 0) replica.drop(0);
 }
 
 function keptBytes({ state }: Replica): number {
-  const { backlogBytes, idBytes, rateBytes } = account.count(state);
+  const { backlogBytes, idBytes, rateBytes } = account.figures(state);
   return backlogBytes + idBytes + rateBytes;
 }
 
 /** A copy whose workers have left, and that has given up all it can. */
 function atRest(replica: Replica): Replica & { kept: number } {
   const copy = replica.restored();
-  deepStrictEqual(account.count(copy.state), account.count(replica.state));
+  deepStrictEqual(countsOf(copy.state), countsOf(replica.state));
   for (const [session] of [...copy.state.sessions]) copy.endSession(session, false);
   const promised = keptBytes(copy);
   dropAll(copy);
@@ -186,13 +188,13 @@ for (let seed = FIRST; seed < FIRST + RUNS; seed++)
     const replica = new Replica(jobsVersion(6));
     begin(replica);
     for (let at = 0; at < 200; at++) meetFate(replica, 1000 * seed + at);
-    const before = account.count(replica.state);
-    const after = account.count(upgraded(replica, 7).state);
+    const before = countsOf(replica.state);
+    const after = countsOf(upgraded(replica, 7).state);
     // Version 6 does not report what its running jobs add.
     deepStrictEqual({ ...after, work: { ...after.work, running: undefined } }, before);
     const twin = replica.restored();
     for (let at = 200; at < 400; at++) for (const one of [replica, twin]) meetFate(one, 1000 * seed + at);
-    deepStrictEqual(account.count(twin.state), account.count(replica.state));
+    deepStrictEqual(countsOf(twin.state), countsOf(replica.state));
     deepStrictEqual(twin.snapshot(), replica.snapshot());
   });
 

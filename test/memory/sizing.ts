@@ -4,6 +4,7 @@ import { NOTHING_COUNTED } from "../../src/kernel/protocol/machine-memory.ts";
 import { freeForWrites, freeInReserve, LONG_VALUES_SHARE, usageOf } from "../../src/kernel/quota/usage.ts";
 import { coreOptionsOf } from "../../src/kernel/replica/setup/core-options.ts";
 import { freeForJobs, withJobs } from "../../src/services/jobs/admission/free-quota.ts";
+import { JobMemory, NO_JOBS } from "../../src/services/jobs/admission/job-memory.ts";
 import { WORK_RESERVE } from "../../src/services/jobs/machine/quota/shares.ts";
 import { LOCK_RESERVES } from "../../src/services/locks/machine/reserves.ts";
 import { constantsOf } from "../house/figures.ts";
@@ -20,7 +21,7 @@ const NODES = [512, 4096].flatMap((mib) =>
 );
 
 const lock = { mode: "exclusive", how: "wait", owner: "", keep: false, ageMs: 0 };
-const forJobs = (usage) => freeForJobs(usage, usage.counted.backlogBytes, usage.counted.idBytes);
+const forJobs = (usage) => freeForJobs(usage, usage.jobs.backlogBytes, usage.jobs.idBytes);
 const job = (bytes: number) => (driver, id) =>
   driver.call("viewstampJobs.add", { queue: "mail", id, data: "v".repeat(bytes), delayMs: 1e9 });
 const key = (bytes: number) => (driver, key) => driver.call("kv.put", { key, value: "v".repeat(bytes) });
@@ -43,7 +44,7 @@ function figuresOf({ machine: { memory } }) {
     measured.bytes += bytes;
     if (isReserved) measured.reservedBytes += bytes;
   }
-  return [memory.counted(), measured];
+  return [memory.counted(), measured, new JobMemory(memory).figures()];
 }
 
 /** Rounded down to two digits. */
@@ -54,8 +55,9 @@ function countsOf(freeFor, add) {
     return figuresOf(driver);
   });
   return NODES.map(({ maxStateBytes, maxOutsideBytes }) => {
-    const free = (figures) => freeFor(withJobs(usageOf(maxStateBytes, maxStateBytes / maxOutsideBytes, ...figures)));
-    const count = (free([NOTHING_COUNTED, NOTHING_COUNTED]) * SAMPLE) / (free(before) - free(after));
+    const free = ([counted, measured, jobs]) =>
+      freeFor(withJobs(usageOf(maxStateBytes, maxStateBytes / maxOutsideBytes, counted, measured), jobs));
+    const count = (free([NOTHING_COUNTED, NOTHING_COUNTED, NO_JOBS]) * SAMPLE) / (free(before) - free(after));
     return (count - (count % 10 ** (Math.floor(Math.log10(count)) - 1))).toLocaleString("en");
   });
 }

@@ -73,7 +73,7 @@ export class Law {
     const own = this.#isTickWaiting && { deadline: undefined };
     if (!isLocal(entry, call))
       same({ ...outcome, ...own }, { ...restored, ...own }, () => "the outcome on a restored replica");
-    this.#compare("the account", ({ machine }) => machine.memory.counted());
+    this.#compare("the account", ({ machine: { memory } }) => [memory.counted(), new JobMemory(memory).figures()]);
     checkWaking(replica, entry);
     checkStarts(replica, entry);
     checkPrepaid(replica, entry);
@@ -180,7 +180,7 @@ function admissionOf(replica: Replica, { kind, body, session }: Entry) {
     access,
     refusal: machine.refusal(body),
     canWait: machine.canWait(body),
-    freeInSession: machine.freeInSession(body, session),
+    freeInSession: machine.memory.freeInSession(body, session),
     expectedBytes: machine.memory.expectedBytes(body),
     claim: new JobMemory(machine.memory).claimOf(body, session),
   };
@@ -190,11 +190,12 @@ function admissionOf(replica: Replica, { kind, body, session }: Entry) {
 function reportOf({ machine }: Replica, { now, calendarOffset, session, seqno }: Entry) {
   if (seqno % 4 === 0) drained(machine.memory.measure());
   machine.changedNames("kv", seqno - 20);
+  const { gauges, problem } = machine.report(now, calendarOffset);
   return {
     notices: machine.outstanding(session),
-    gauges: machine.gauges(now, calendarOffset).filter(({ name }) => !/state_bytes|(wait|hold)_ms/.test(name)),
+    gauges: gauges.filter(({ name }) => !/state_bytes|(wait|hold)_ms/.test(name)),
     queues: machine.memory.uses().filter(({ queue }) => queue !== undefined),
     backlog: new JobMemory(machine.memory).backlogOf("q"),
-    problem: machine.problem(),
+    problem,
   };
 }

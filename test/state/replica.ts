@@ -104,7 +104,8 @@ export class Replica {
     const { reply, notices, result, thrown } = this.#run(entry);
     if (thrown) this.thrown.push(new Error(thrown.message));
     const { account, state } = this.router.find(JOBS) ?? {};
-    const counted = account && this.machine.memory.counted();
+    // Up to 0.16.0, the kernel has summed the figures of the jobs.
+    const counted = account && (account.figures?.(state) ?? this.machine.memory.counted());
     return {
       reply: reply?.slice(),
       notices,

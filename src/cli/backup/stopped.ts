@@ -75,7 +75,7 @@ async function execute(
   { machines, entries, identity }: DurableState,
 ): Promise<ReplicatedState> {
   const state = new ReplicatedState(machine);
-  if (snapshot === undefined) state.begin(machines?.origin ?? oldestOf(machine.supported));
+  if (snapshot === undefined) state.begin(machines?.origin ?? oldestOf(machine.build.supported));
   else {
     const restoration = state.restore(snapshot.note.at);
     for (let index = 0; index < snapshot.note.chunks; index++)

@@ -15,6 +15,7 @@ import {
   FEATURE_LEVELS,
   oldestOf,
   SYSTEM_MACHINE,
+  versionOf,
   versionsText,
   withoutSystem,
 } from "../../kernel/protocol/machine-versions.ts";
@@ -148,8 +149,8 @@ function machinesGuessed({ found: { entries }, skip, machine }: SalvageOptions):
   if (skip === 0 || machine === undefined) return undefined;
   const called = versionsCalled(entries);
   const origin = called.has(SYSTEM_MACHINE)
-    ? machine.supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }))
-    : oldestOf(machine.supported).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
+    ? machine.build.supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }))
+    : oldestOf(machine.build.supported).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
   const isAll = [...called.keys()].every((name) => origin.some((one) => one.name === name));
   return isAll ? { origin, promised: [] } : undefined;
 }
@@ -181,7 +182,7 @@ function versionsCalled(entries: readonly Entry[]): Map<string, number> {
 function unknownBeginning(entries: readonly Entry[], machine: ReplicatedMachine | undefined): ViewstampError {
   const versions = withoutSystem([...versionsCalled(entries)].map(([name, version]) => ({ name, version })));
   const called = versions.map(({ name, version }) => `${name}=${version}`).join();
-  const own = oldestOf(machine?.supported ?? []).map(({ name, version }) => `${name}=${version}`);
+  const own = oldestOf(machine?.build.supported ?? []).map(({ name, version }) => `${name}=${version}`);
   return new ViewstampError(
     "InvalidInput",
     "the data does not record the machine versions that its log starts with, and only those versions can replay it. Use another node's " +
@@ -217,14 +218,15 @@ function* executeAll(
       replaying(() => restoration.chunk(bytes));
     }
     replaying(() => restoration.finish());
-  } else if (origin !== undefined && canRun(machine.supported, origin)) replaying(() => state.begin(origin));
+  } else if (origin !== undefined && canRun(machine.build.supported, origin)) replaying(() => state.begin(origin));
   else {
     const what = origin === undefined ? "unknown machines" : versionsText(origin);
     throw cannotReplay(`it starts with ${what}, which this build does not include`);
   }
   for (const entry of entries) {
     replaying(() => state.apply(entry, found.facts.machines?.outcomes));
-    if (hasDiverged(state, served) && machine.userMachines.length > 0) throw diverged(machine, entry.seqno);
+    if (hasDiverged(state, served) && machine.build.users.some((name) => versionOf(machine.versions, name) > 0))
+      throw diverged(machine, entry.seqno);
   }
   return replaying(() => chunksOf(state));
 }

@@ -4,7 +4,7 @@
  * @module
  */
 import { calleeOf } from "../protocol/calls.ts";
-import type { CallCosts, CostMeter, IndexCosts, MachineCosts, WatchCounts } from "../protocol/costs.ts";
+import type { CallCosts, CostMeter, IndexCosts, MachineCosts, Stopwatch, WatchCounts } from "../protocol/costs.ts";
 import type { Reached } from "./contracts/interceptor.ts";
 import type { CallKind } from "./definitions/access.ts";
 import type { Router } from "./router.ts";
@@ -19,6 +19,10 @@ export class CombinedCosts implements CostMeter {
   constructor(router: Router, reaches: (body: Uint8Array) => readonly Reached[]) {
     this.#router = router;
     this.#reaches = reaches;
+  }
+
+  timeWith(stopwatch: Stopwatch): void {
+    for (const runner of this.#router.all.values()) runner.stopwatch = stopwatch;
   }
 
   replayThrough(seqno: number): void {

@@ -8,7 +8,6 @@ import { calleeOf } from "../protocol/calls.ts";
 import {
   type Callee,
   type Counted,
-  type MachineMemory,
   type Measured,
   type MemoryUse,
   measureEncoded,
@@ -16,16 +15,20 @@ import {
   type Overhead,
 } from "../protocol/machine-memory.ts";
 import { featureLevel, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import type { MachineMemory, QuotaPolicy } from "../protocol/quota.ts";
 import type { SessionId } from "../protocol/session.ts";
+import type { PickHint } from "./contracts/hints.ts";
 import { tryDecodeCall } from "./contracts/interceptor.ts";
 import type { QuotaSource, Services } from "./contracts/services.ts";
 import { GUARD_BYTES, PlainState } from "./plain/plain-state.ts";
 import type { Router } from "./router.ts";
 import { measureState } from "./runner/gauges.ts";
 
-const LISTED_QUEUES = 5;
+const OVERHEAD: PickHint<number> = (hints) => hints.overhead;
+const FREE_IN_SESSION: PickHint<number> = (hints) => hints.freeInSession;
 
 export class CombinedMemory implements MachineMemory, QuotaSource {
+  readonly policy: QuotaPolicy;
   readonly #router: Router;
   readonly #services: Services;
   readonly #measuredBytes: Map<string, number> = new Map();
@@ -33,6 +36,7 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
   constructor(router: Router, services: Services) {
     this.#services = services;
     this.#router = router;
+    this.policy = services.quota(this);
   }
 
   *measure(): Generator<Measured, undefined, undefined> {
@@ -54,18 +58,14 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
   }
 
   counted(): Counted {
-    const sum: Record<keyof Counted, number> & Record<string, unknown> = { ...NOTHING_COUNTED };
+    const sum = { ...NOTHING_COUNTED };
     for (const { account, state } of this.#router.running) {
-      if (account === undefined) continue;
-      sum.bytes += account.bytes(state);
-      const counted = account.count?.(state);
-      for (const name in counted) {
-        const figure = counted[name as keyof typeof counted];
-        // Of a figure that is no number, the first counts.
-        sum[name] = typeof figure === "number" ? Number(sum[name] ?? 0) + figure : (sum[name] ?? figure);
-      }
+      const counted = account?.count?.(state);
+      sum.bytes += counted?.bytes ?? account?.bytes(state) ?? 0;
+      sum.reservedBytes += counted?.reservedBytes ?? 0;
+      sum.outsideBytes += counted?.outsideBytes ?? 0;
+      sum.valueBytes += counted?.valueBytes ?? 0;
     }
-    sum.bytes -= sum.droppableBytes;
     return sum;
   }
 
@@ -79,18 +79,15 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
   }
 
   expectedBytes(command: Uint8Array): number {
-    const content = this.#contentOf(command);
-    if (typeof content === "number") return inputBytes(command, this.#overheadOf(command)) + content;
-    // Only one level of wrapping is executed.
-    const inner = this.#contentOf(content);
-    return (
-      inputBytes(command) + inputBytes(content, this.#overheadOf(content)) + (typeof inner === "number" ? inner : 0)
-    );
+    const inner = this.unwrapped(command);
+    const callee = calleeOf(inner);
+    const isGuarded = callee !== undefined && this.#router.find(callee.machine)?.state instanceof PlainState;
+    const bytes = inputBytes(inner, isGuarded ? GUARD_BYTES : undefined) + (this.hint(inner, OVERHEAD) ?? 0);
+    return inner === command ? bytes : bytes + inputBytes(command);
   }
 
-  #overheadOf(command: Uint8Array): Overhead | undefined {
-    const callee = calleeOf(command);
-    return callee && this.#router.find(callee.machine)?.state instanceof PlainState ? GUARD_BYTES : undefined;
+  freeInSession(command: Uint8Array, session: SessionId): number | undefined {
+    return this.hint(command, FREE_IN_SESSION, session);
   }
 
   get featureLevel(): number {
@@ -101,21 +98,24 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
     return this.#router.running;
   }
 
+  /** Only one level of wrapping is executed. */
   unwrapped(command: Uint8Array): Uint8Array {
-    const content = calleeOf(command)?.machine === SYSTEM_MACHINE ? this.#contentOf(command) : 0;
-    return typeof content === "number" ? command : content;
-  }
-
-  hint(command: Uint8Array, name: string, session: SessionId): unknown {
     const callee = calleeOf(command);
-    const input = (): unknown => tryDecodeCall(command)?.input;
-    return callee && this.#router.find(callee.machine)?.calls.hint(callee.name, name, input, session);
+    if (callee?.machine !== SYSTEM_MACHINE || !this.#services.systemCommands[callee.name]?.wraps) return command;
+    const { body } = Object(tryDecodeCall(command)?.input);
+    return body instanceof Uint8Array ? body : command;
   }
 
-  /** The command that this one wraps, or else its overhead. */
-  #contentOf(command: Uint8Array): Uint8Array | number {
-    if (calleeOf(command)?.machine === SYSTEM_MACHINE) return this.#services.contentOf(tryDecodeCall(command)?.input);
-    return Number(this.hint(command, "overhead", "") ?? 0);
+  hint<Value>(command: Uint8Array, pick: PickHint<Value>, session: SessionId = ""): Value | undefined {
+    const callee = calleeOf(command);
+    const runner = callee && this.#router.find(callee.machine);
+    if (callee === undefined || runner === undefined) return undefined;
+    const { machine, name } = callee;
+    const hints = (machine === SYSTEM_MACHINE ? this.#services.systemCommands : runner.parts.commands)[name];
+    const hint = hints && pick(hints);
+    return (
+      hint && runner.faults.guard(name, undefined, () => hint(runner.view(), tryDecodeCall(command)?.input, session))
+    );
   }
 
   machines(): MemoryUse[] {
@@ -135,22 +135,8 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
   }
 
   uses(): MemoryUse[] {
-    const queues = this.#router.running.flatMap(({ name: machine, account, state }) =>
-      Array.from(account?.parts?.(state) ?? [], ([queue, bytes, isHeldBack]) => ({
-        machine,
-        queue,
-        bytes,
-        ...(isHeldBack && { isHeldBack }),
-      })),
-    );
-    const largest = queues.sort(largestFirst).splice(0, LISTED_QUEUES);
-    const heldBack = queues.filter(({ isHeldBack }) => isHeldBack).slice(0, LISTED_QUEUES);
-    return [...this.machines().sort(largestFirst), ...largest, ...heldBack];
+    return [...this.machines().sort((a, b) => b.bytes - a.bytes), ...(this.policy.parts?.() ?? [])];
   }
-}
-
-function largestFirst(a: MemoryUse, b: MemoryUse): number {
-  return b.bytes - a.bytes;
 }
 
 function inputBytes(body: Uint8Array, overhead?: Overhead): number {

@@ -13,7 +13,8 @@
 import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
 import { decodeStored } from "../protocol/codec/stored.ts";
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
-import { type CheckedRestoration, MAX_CHUNK_BYTES, type MachineVersion, type Stopwatch } from "../protocol/machine.ts";
+import type { Stopwatch } from "../protocol/costs.ts";
+import { type CheckedRestoration, MAX_CHUNK_BYTES, type MachineVersion } from "../protocol/machine.ts";
 import { type Build, cannotRun, canRun, featureLevel } from "../protocol/machine-versions.ts";
 import type { EncodedRestoration } from "./definitions/parts.ts";
 import { type HandlerRules, rulesAt } from "./handlers/rules.ts";

@@ -62,8 +62,19 @@ export interface WatchCounts {
   unchangedReruns: number;
 }
 
-/** Counts what happens outside the machines' own runs. Nothing here throws, or changes the state. */
+/** The driver's timer for the machines' code. Its times show in no state, and in no reply to a command. */
+export interface Stopwatch {
+  /** Grows by the time of each run. */
+  readonly spentMs: number;
+  /** `name` is that of a command, query or hook. */
+  time<Result>(machine: string, work: MachineWork, run: () => Result, name?: string): Result;
+}
+
+export type MachineWork = "command" | "query" | "tick" | "sessionEnded" | "snapshot" | "restore" | "migrate" | "hook";
+
+/** Counts what the machines cost. Nothing here throws, or changes the state. */
 export interface CostMeter {
+  timeWith(stopwatch: Stopwatch): void;
   /** The commands up to this log index were counted before the node's start, and are only replayed. */
   replayThrough(seqno: number): void;
   denied(kind: "command" | "query", body: Uint8Array): void;

@@ -28,29 +28,21 @@ export interface Measured {
   readonly isReserved?: boolean;
 }
 
-/** Sums over machines. An `Account` may add further figures, for its service's `QuotaPolicy`. */
+/** Sums over machines. */
 export interface Counted {
-  /** What counts towards the quota: everything but `droppableBytes`. */
+  /** What counts towards the quota: everything but what a tick about the quota can free. */
   readonly bytes: number;
   /** The part of `bytes` that counts towards the reserves above the quota. */
   readonly reservedBytes: number;
-  /** What a tick about the quota can free. */
-  readonly droppableBytes: number;
   /** The part of `bytes` that lies outside the heap. */
   readonly outsideBytes: number;
   /** The part of `bytes` that long values take outside the heap. It is not in `outsideBytes`. */
   readonly valueBytes: number;
 }
 
-export const NOTHING_COUNTED: Counted = {
-  bytes: 0,
-  reservedBytes: 0,
-  droppableBytes: 0,
-  outsideBytes: 0,
-  valueBytes: 0,
-};
+export const NOTHING_COUNTED: Counted = { bytes: 0, reservedBytes: 0, outsideBytes: 0, valueBytes: 0 };
 
-/** The memory of a machine, or of one of its queues. */
+/** The memory of a machine, or of a part of it, as `status` reports it. */
 export interface MemoryUse {
   readonly machine: string;
   readonly queue?: string | undefined;
@@ -65,22 +57,6 @@ export interface Callee {
   readonly name: string;
   /** Whether the machine counts its own memory, so that the command's effect is known without a measurement. */
   readonly isCounted: boolean;
-}
-
-/** The memory of the running machines. No method throws or changes the state. */
-export interface MachineMemory {
-  /** The current figures of the machines that count their own memory. */
-  counted(): Counted;
-  /** Measures the other machines in steps; entries may be executed meanwhile. */
-  measure(): IterableIterator<Measured>;
-  /** The size of all machines, as counted or as last measured. */
-  bytes(): number;
-  /** `undefined` if no running machine has the command. */
-  calleeOf(command: Uint8Array): Callee | undefined;
-  /** How much a command is assumed to add until the state is measured again. */
-  expectedBytes(command: Uint8Array): number;
-  /** All machines and then the largest queues and those that are throttled, each with the largest first. */
-  uses(): readonly MemoryUse[];
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import type { CallAccess, Reserve } from "./access.ts";
 import type { Gauge } from "./gauge.ts";
-import type { Callee, Counted, MemoryUse } from "./machine-memory.ts";
+import type { Callee, Counted, Measured, MemoryUse } from "./machine-memory.ts";
 import type { SessionId } from "./session.ts";
 
 /** The memory of the whole state. It is replaced, and never changed, when the state changes. */
@@ -94,4 +94,28 @@ export interface QuotaPolicy {
   /** The cause of a refusal, followed by what to do about it. */
   adviceFor(excess: Excess): string;
   gauges(usage: Usage, uses: readonly MemoryUse[]): readonly Gauge[];
+  /** The parts of machines that a status should list. */
+  parts?(): readonly MemoryUse[];
+}
+
+/** The memory of the running machines. No method throws or changes the state. */
+export interface MachineMemory {
+  /** The current figures of the machines that count their own memory. */
+  counted(): Counted;
+  /** Measures the other machines in steps; entries may be executed meanwhile. */
+  measure(): IterableIterator<Measured>;
+  /** The size of all machines, as counted or as last measured. */
+  bytes(): number;
+  /** `undefined` if no running machine has the command. */
+  calleeOf(command: Uint8Array): Callee | undefined;
+  /** How much a command is assumed to add until the state is measured again. */
+  expectedBytes(command: Uint8Array): number;
+  /**
+   * For a command whose limit per session is checked before the append: how many more items the session could hold
+   * after it, negative if it would exceed the limit. No command adds more items than it has bytes.
+   */
+  freeInSession(command: Uint8Array, session: SessionId): number | undefined;
+  /** All machines, the largest first, and then `QuotaPolicy.parts`. */
+  uses(): readonly MemoryUse[];
+  readonly policy: QuotaPolicy;
 }

@@ -37,6 +37,3 @@ export function plainPolicy(machines: QuotaDeclarations): QuotaPolicy {
     gauges: (usage) => [stateGauge(usage), ...reserveGauges(usage, machines.reserves)],
   };
 }
-
-/** For a machine that declares nothing. */
-export const PLAIN_POLICY: QuotaPolicy = /* @__PURE__ */ plainPolicy({ reserves: [], adviceOf: () => "" });

@@ -35,10 +35,7 @@ export interface Booted {
 
 interface Booting {
   readonly setup: ReplicaSetup;
-  readonly machine: Pick<
-    ObservedMachine,
-    "supported" | "releasedMachines" | "versions" | "edits" | "misfit" | "history"
-  >;
+  readonly machine: Pick<ObservedMachine, "build" | "versions" | "misfit" | "history">;
   readonly coreFactory: CoreFactory;
 }
 
@@ -48,7 +45,7 @@ export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<B
   const foreign = refuseForeign(setup.id, stored);
   if (foreign !== undefined) throw foreign;
   const upgrades = yield* findUpgrades(setup.environment, stored.entries);
-  const refusal = refuseData(machine, stored, upgrades);
+  const refusal = refuseData(machine.build, stored, upgrades);
   if (refusal !== undefined) throw refusal;
   const identity = stored.identity ?? (yield* createIdentity(setup, stored));
   const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
@@ -101,7 +98,7 @@ function* restore({ setup, machine, coreFactory }: Booting, { at, chunks }: Snap
     try {
       work();
     } catch (error) {
-      throw isBug(error) ? error : unrestored(at, machine.supported, error);
+      throw isBug(error) ? error : unrestored(at, machine.build.supported, error);
     }
     longestMs = Math.max(longestMs, environment.now() - began);
   };

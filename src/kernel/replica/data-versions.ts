@@ -7,7 +7,7 @@
 import { decodeUpgrade } from "../protocol/codec/upgrade-body.ts";
 import type { Entry } from "../protocol/entry.ts";
 import { ViewstampError } from "../protocol/errors.ts";
-import type { MachineBuild, MachineVersion, SupportedVersions } from "../protocol/machine.ts";
+import type { MachineUpgrades, MachineVersion, SupportedVersions } from "../protocol/machine.ts";
 import {
   type Build,
   cannotRun,
@@ -61,7 +61,7 @@ export function refuseHold(
   { upgradeAfterMs, floorVersions = [] }: CoreOptions,
   durable: DurableState,
   upgrades: readonly Entry[],
-  { versions: restored, edits }: Pick<MachineBuild, "versions" | "edits">,
+  { versions: restored, build: { edits } }: Pick<MachineUpgrades, "versions" | "build">,
 ): ViewstampError | undefined {
   // A learner without a snapshot knows only the versions with which its cluster once began.
   if (upgradeAfterMs === 0 || (durable.snapshot === undefined && !isMember(durable))) return undefined;

@@ -3,8 +3,9 @@
  * heartbeats, and the cluster may take it for dead (docs/internals/resources.md#slow-handlers).
  * @module
  */
+
+import type { MachineWork, Stopwatch } from "../protocol/costs.ts";
 import type { Environment } from "../protocol/environment.ts";
-import type { MachineWork, Stopwatch } from "../protocol/machine.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { HandlerTime } from "../rsm/handler-turns.ts";
 import type { ProgressRecord } from "./progress-record.ts";

@@ -11,7 +11,7 @@ import { plainAdvice } from "../../kernel/quota/plain-policy.ts";
 import { reserveGauges, stateGauge } from "../../kernel/quota/usage.ts";
 import { JobAdmitter } from "../jobs/admission/admitter.ts";
 import { jobAdvice } from "../jobs/admission/advice.ts";
-import { jobGauges, withJobs } from "../jobs/admission/free-quota.ts";
+import { jobGauges } from "../jobs/admission/free-quota.ts";
 import { JobMemory } from "../jobs/admission/job-memory.ts";
 import { JOB_LEVELS } from "../jobs/machine/levels.ts";
 import { LOCK_RESERVES } from "../locks/machine/reserves.ts";
@@ -34,10 +34,12 @@ export function quotaOfServices(source: QuotaSource): QuotaPolicy {
     gauges(usage, uses) {
       const most = (figure: "backlogOf" | "idBytesOf"): number =>
         Math.max(0, ...uses.map(({ queue }) => (queue === undefined ? 0 : memory[figure](queue))));
-      const { backlog, work, finished } = jobGauges(withJobs(usage), most("backlogOf"), most("idBytesOf"));
+      const { backlog, work, finished } = jobGauges(memory.withJobs(usage), most("backlogOf"), most("idBytesOf"));
       // The gateway's leases use this reserve even on a node without the lock machine.
       const reserved = reserveGauges(usage, [LOCK_RESERVES.requests]);
       return [...backlog, stateGauge(usage), ...work, ...reserved, ...finished];
     },
+
+    parts: () => memory.notableQueues(),
   };
 }

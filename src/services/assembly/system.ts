@@ -9,13 +9,12 @@ import type { Services } from "../../kernel/machine/contracts/services.ts";
 import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
 import type { SystemState } from "../../kernel/machine/system.ts";
 import { systemMachine } from "../../kernel/machine/system.ts";
+import { COMMIT_CALL } from "../commit/calls.ts";
 import { CommitExecutor } from "../commit/executor.ts";
 import { GATEWAY_CALL } from "../gateway/calls.ts";
 import { Gateway } from "../gateway/gateway.ts";
 import { GatewayState, restoration, slicesOf } from "../gateway/state.ts";
-import { JOB_CARRIER } from "../jobs/machine/carrier.ts";
 import { JOB_CALL } from "../jobs/machine/journal/calls.ts";
-import { knownFault } from "../jobs/machine/known-fault.ts";
 import { JOB_OUTBOXES } from "../jobs/machine/outbox.ts";
 import { batchMemory } from "../jobs/machine/quota/costs.ts";
 import { quotaOfServices } from "./quota.ts";
@@ -23,19 +22,13 @@ import { quotaOfServices } from "./quota.ts";
 const SERVICES: Services = {
   intercept: (inner, own) =>
     new Gateway(new CommitExecutor(inner, () => own()?.version ?? 0), own as () => Running<GatewayState> | undefined),
-  contentOf: (input) => {
-    const { body } = Object(input);
-    return body instanceof Uint8Array ? body : batchMemory(input);
+  systemCommands: {
+    [GATEWAY_CALL]: { wraps: true, endsSessions: true },
+    [JOB_CALL]: { wraps: true },
+    [COMMIT_CALL]: { overhead: (_, input) => batchMemory(input) },
   },
-  wrappers: /* @__PURE__ */ new Map([
-    [GATEWAY_CALL, { endsSessions: true }],
-    [JOB_CALL, { endsSessions: false }],
-  ]),
   quota: quotaOfServices,
   outboxes: JOB_OUTBOXES,
-  // Users' machines may have the names of the other built-in ones.
-  releasedMachines: [JOB_CARRIER.machine],
-  knownFault,
 };
 
 const STATE: SystemState<GatewayState> = {

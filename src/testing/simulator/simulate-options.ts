@@ -161,7 +161,7 @@ export function checked(given: SimulateOptions): Checked {
   if (machines !== undefined && !Array.isArray(machines))
     throw invalidOption("machines", "machines must be an array; use machine for a single one");
   const all = (machine ?? machines) as UserSimulation["machines"];
-  const { supported } = replicated(all);
+  const { supported } = replicated(all).build;
   const from = options.from === undefined ? undefined : checkedFrom(options.from, supported);
   if (typeof workload !== "function")
     throw invalidOption("workload", "workload must be a function that runs one round of a client");

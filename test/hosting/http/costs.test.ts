@@ -165,7 +165,7 @@ test("a call's time is that of its own handler", () => {
       return run();
     },
   };
-  host.machine.timeWith(stopwatch);
+  host.machine.costs.timeWith(stopwatch);
   for (const count of [1, 2]) host.value("tracker", "fill", count);
   host.ask("tracker", "owners");
   const [{ commands, queries }] = host.machine.costs.report();

@@ -60,7 +60,7 @@ test("before level 9, logging a command's context does not read its subject, and
     assert.is(run("desk.who").code, level === 7 ? "WrongMachine" : undefined);
     host.tick();
     host.endSession("1.1");
-    host.machine.gauges();
+    host.machine.report();
     assert.equal(inHooks.splice(0), [undefined, undefined, undefined]);
     assert.equal(host.faults, []);
   }

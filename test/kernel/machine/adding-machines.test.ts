@@ -141,19 +141,19 @@ test("programs have in common what all of them have, and losing a machine is goi
 test("the system machine is added like any other, and is not enough in common for a cluster", () => {
   const machine = begun([...withSystem(old)]);
   assert.is(featureLevel(machine.versions), 0);
-  assert.ok(machine.upgrade(newestCommon([machine.supported])!));
+  assert.ok(machine.upgrade(newestCommon([machine.build.supported])!));
   assert.is(featureLevel(machine.versions), NEWEST_FEATURE_LEVEL);
   assert.is(versionsText(machine.versions), '"old" version 1');
-  assert.is(newestCommon([machine.supported, replicated(withSystem(added)).supported]), undefined);
+  assert.is(newestCommon([machine.build.supported, replicated(withSystem(added)).build.supported]), undefined);
   throwsCode(() => restore(begun([old]), machine), "WrongMachine", /feature level/);
   throwsCode(() => counter("~system"), "InvalidOptions");
 });
 
 test("a feature waits for the level that introduces it", () => {
   const machine = replicated(withSystem(old));
-  machine.begin(newestCommon([machine.supported, replicated(withSystem(old, 1)).supported])!);
+  machine.begin(newestCommon([machine.build.supported, replicated(withSystem(old, 1)).build.supported])!);
   assert.not.ok(hasFeature(machine.versions, "calendarTime"));
-  assert.ok(machine.upgrade(newestCommon([machine.supported])!));
+  assert.ok(machine.upgrade(newestCommon([machine.build.supported])!));
   assert.ok(hasFeature(machine.versions, "calendarTime"));
 });
 

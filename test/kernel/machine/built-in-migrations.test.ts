@@ -34,7 +34,7 @@ async function loaded(fixture, machines) {
 for (const [release, { fixture }] of Object.entries(RELEASES)) {
   test(`the data of ${release} passes the dry run and the switch`, async () => {
     const { machine, faults } = await loaded(fixture, copies);
-    const newest = newestCommon([machine.supported]);
+    const newest = newestCommon([machine.build.supported]);
     const dryRun = machine.dryRunMigration();
     let step = dryRun.next();
     assert.is(step.done, sameVersions(withoutSystem(machine.versions), withoutSystem(newest)));

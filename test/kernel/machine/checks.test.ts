@@ -32,7 +32,7 @@ test("a restore names the fields that the stored state lacks, and does not add t
       box((state) => "sold" in state, { init: withCounters, checks: { fields } }),
     );
     host.restore(stored).restore(stored);
-    assert.equal([run().value, host.machine.problem(), warnings.length], [false, undefined, Number(fields)]);
+    assert.equal([run().value, host.machine.report().problem, warnings.length], [false, undefined, Number(fields)]);
     if (fields) assert.match(warnings[0], 'has "sold", "held", which the stored state lacks');
   }
 });

@@ -27,7 +27,7 @@ function hostWith(hook: string, due: unknown, now = 1000) {
   return host;
 }
 
-const notesOf = (host) => host.machine.notes(host.calendarOffset);
+const notesOf = (host) => host.machine.report(0, host.calendarOffset).notes;
 const age = fc.integer({ min: 0, max: 20 * YEAR });
 
 test("a date is reported once, on the day before it at the latest, also after a restore", async () => {

@@ -32,7 +32,7 @@ const logOf = (host) => host.faults.flatMap(({ where, error }) => (where === "a 
 
 /** What `status --verify` compares. */
 function verified(host) {
-  const digester = host.machine.digester();
+  const digester = host.machine.build.digester();
   for (const chunk of snapshotOf(host)) digester.chunk(chunk);
   return digester.finish();
 }
@@ -73,7 +73,7 @@ for (const [name, [before, after = before]] of Object.entries(HEALTHY))
     }
     const restored = hostAt(box(after)).restore(snapshotOf(host));
     deepStrictEqual(restored.ask("box", "keys"), host.ask("box", "keys"));
-    assert.equal([restored.faults, restored.machine.problem()], [[], undefined]);
+    assert.equal([restored.faults, restored.machine.report().problem], [[], undefined]);
     assert.equal(tableDigests(restored.machine), tableDigests(host.machine));
   });
 
@@ -131,7 +131,7 @@ for (let seed = 1; seed <= Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(2, 20
       assert.is(/"rows.byIt" .* rebuilt/.test(logOf(edited)), differs || !isStored);
       const check = () => {
         const isReadable = ![...rows.values()].some(fails);
-        assert.is(host.machine.problem() === undefined, isReadable);
+        assert.is(host.machine.report().problem === undefined, isReadable);
         if (isReadable) deepStrictEqual(host.ask("box", "keys"), scanned(rows, byIt));
         else assert.is(host.query("box", "keys").code, "MachineFailed");
       };
@@ -164,7 +164,7 @@ for (let seed = 1; seed <= Number(process.env["VIEWSTAMP_SEEDS"] ?? sample(2, 20
       check();
       for (const [key, row] of [...rows]) if (fails(row)) put(key, only && below(2) ? { ...row, n: -1 } : undefined);
       check();
-      assert.is(host.machine.problem(), undefined);
+      assert.is(host.machine.report().problem, undefined);
     }
     assert.is(outcomes.size, 2);
   });

@@ -198,11 +198,11 @@ for (const [hook, call] of Object.entries<(host: Host) => unknown>({
     const host = new Host(fragile);
     host.value("fragile", "break", hook);
     for (let count = 0; count < 1000; count++) call(host);
-    assert.match(host.machine.problem!()!, new RegExp(`^${hook} of machine "fragile" throws.*: a bug$`));
+    assert.match(host.machine.report().problem, new RegExp(`^${hook} of machine "fragile" throws.*: a bug$`));
     assert.is(host.faults.length, 10);
     host.value("fragile", "break", "");
     call(host);
-    assert.is(host.machine.problem!(), undefined);
+    assert.is(host.machine.report().problem, undefined);
   });
 
 test("a deadline that is not a finite number is ignored", () => {

@@ -112,7 +112,7 @@ test("from level 9, a failing row stops the dry run, but only makes the index un
     assert.is(outcomeOf(host.machine.dryRunMigration()), false);
     if (isPrepared) assert.ok(outcomeOf(host.machine.draftIndexes(to)));
     assert.ok(host.machine.upgrade(to, host.context()));
-    assert.match(host.machine.problem(), /"lots.byLength" .* fails for a stored row/);
+    assert.match(host.machine.report().problem, /"lots.byLength" .* fails for a stored row/);
     run(host, ({ lots }) => lots.delete(9));
     assert.equal(keysBy(host, byLength), [0, 1, 2]);
   }
@@ -223,13 +223,13 @@ test("below level 9, an index that was added without a new version is reported, 
     for (const host of [hostAt(added), hostAt(next(added, added.indexes), 8)]) {
       const to = host.machine.versions;
       host.restore(snapshot);
-      assert.match(host.machine.problem(), /declares the index "lots.bySeller".* level 9, or a new version/);
+      assert.match(host.machine.report().problem, /declares the index "lots.bySeller".* level 9, or a new version/);
       assert.is(run(host, ({ lots }) => void lots.by(edited)).code, "MachineFailed");
       if (first !== undefined) drain(host.machine.draftIndexes(to));
       calls = 0;
       assert.ok(host.machine.upgrade(to, host.context()));
       assert.is(calls, first === undefined ? 3 : 0);
-      assert.equal([keysBy(host, edited, ["S1"]), host.machine.problem()], [[1], undefined]);
+      assert.equal([keysBy(host, edited, ["S1"]), host.machine.report().problem], [[1], undefined]);
     }
   }
 });

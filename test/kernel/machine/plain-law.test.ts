@@ -141,7 +141,11 @@ const KINDS = {
   tick: (host: Host) => host.tick(),
   sessionEnded: (host: Host) => host.endSession(SESSION),
   query: (host: Host) => host.query("m", "read"),
-  readers: (host: Host) => [host.outstanding(SESSION), host.machine.gauges(0), host.machine.changedNames("m", -1)],
+  readers: (host: Host) => [
+    host.outstanding(SESSION),
+    host.machine.report(0).gauges,
+    host.machine.changedNames("m", -1),
+  ],
 };
 
 for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++)

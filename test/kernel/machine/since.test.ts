@@ -30,7 +30,7 @@ test("since must lie between previous and version, and a spread does not copy it
   const migrated = { version: 4, previous: box({ version: 2 }), migrate: (old) => old };
   throwsCode(() => box({ ...migrated, since: 2 }), "InvalidOptions", /since .* must exceed 2/);
   const edited = box({ ...migrated, since: 3 });
-  const versionsOf = (machine) => hostAt(machine).machine.supported[0].versions;
+  const versionsOf = (machine) => hostAt(machine).machine.build.supported[0].versions;
   assert.equal(versionsOf(edited), [2, 3, 4]);
   assert.equal(versionsOf(defineMachine({ ...box({ version: 2, since: 1 }), version: 3 })), [3]);
   assert.equal(versionsOf(defineMachine({ ...edited, version: 5, since: 3 })), [2, 3, 4, 5]);

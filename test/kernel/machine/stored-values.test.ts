@@ -88,7 +88,7 @@ for (const [place, { parts, store, load }] of Object.entries(PLACES)) {
     assert.equal(read(), lists().map(slotsOf));
     drain(replica.host.machine.memory.measure());
     assert.ok(replica.host.machine.memory.bytes() < 20_000);
-    const digester = replica.host.machine.digester();
+    const digester = replica.host.machine.build.digester();
     for (const chunk of drain(replica.host.machine.snapshot())) digester.chunk(chunk);
     assert.ok(digester.finish().some(({ name }) => name === "m"));
   });

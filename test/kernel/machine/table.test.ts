@@ -131,12 +131,12 @@ for (const fails of [false, true])
 test("a table that was added without a migration is reported", () => {
   for (const init of [() => ({ rows: new Map() }), () => ({ other: new Table() })]) {
     const host = withState(() => ({ rows: new Table() }));
-    assert.is(host.machine.problem(), undefined);
+    assert.is(host.machine.report().problem, undefined);
     host.restore(drain(withState(init).machine.snapshot()));
-    assert.match(host.machine.problem(), /the table "rows".*migrate/);
-    assert.is(host.faults[0]?.error, host.machine.problem());
+    assert.match(host.machine.report().problem, /the table "rows".*migrate/);
+    assert.is(host.faults[0]?.error, host.machine.report().problem);
   }
-  assert.is(new Host(second).restore(drain(new Host(plain).machine.snapshot())).machine.problem(), undefined);
+  assert.is(new Host(second).restore(drain(new Host(plain).machine.snapshot())).machine.report().problem, undefined);
 });
 
 test("a migration that loses a table of init is refused", () => {
@@ -166,7 +166,7 @@ test("a command that returns the result of set is told the remedy", () => {
 
 test("a gauge shows how near the other fields are to their limit", () => {
   const { machine } = withState(() => ({ rows: new Table(), text: "x".repeat(1000) }));
-  assert.equal(machine.gauges().at(-1), { name: "m.field_bytes", value: 1015, limit: 16_384 });
+  assert.equal(machine.report().gauges.at(-1), { name: "m.field_bytes", value: 1015, limit: 16_384 });
 });
 
 test("the bytes of a snapshot are pinned", () => {

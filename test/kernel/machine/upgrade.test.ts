@@ -77,7 +77,7 @@ function dryRunMigration({ machine }: Host): boolean {
 
 test("a machine is able to run all versions of its chain, and runs the newest until it is told otherwise", () => {
   const machine = replicated(sound);
-  assert.equal(machine.supported, [{ name: "counter", versions: [1, 2, 5] }]);
+  assert.equal(machine.build.supported, [{ name: "counter", versions: [1, 2, 5] }]);
   assert.equal(machine.versions, at(5));
   machine.begin(at(1));
   assert.equal(machine.versions, at(1));

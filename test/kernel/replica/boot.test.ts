@@ -40,7 +40,7 @@ test("a long log is scanned in slices for changes of machine versions, and none 
   const environment = { now: () => 0, afterIteration: (callback: () => void) => turns.push(callback) };
   let booted: Booted | undefined;
   const setup = { id: "a", environment, limits: DRIVER_LIMITS, options: {} };
-  run(boot({ setup, machine: { supported: [{ name: "m", versions: [1] }] } }, durable), (_error, result) => {
+  run(boot({ setup, machine: { build: { supported: [{ name: "m", versions: [1] }] } } }, durable), (_error, result) => {
     booted = result;
   });
   for (let turn = turns.shift(); ; turn = turns.shift()) {

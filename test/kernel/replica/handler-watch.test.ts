@@ -33,11 +33,11 @@ function runEverything(slowPart: string, ms: number) {
   const warnings: string[] = [];
   const environment = { now: () => now, afterIteration: (call) => call() };
   const watch = new HandlerWatch(environment, CORE_DEFAULTS, (text) => warnings.push(text), ["shop"]);
-  machine.timeWith(watch);
+  machine.costs.timeWith(watch);
   machine.begin([{ name: "shop", version: 1 }]);
   machine.upgrade([{ name: "shop", version: 2 }]);
   machine.endSession("1.1", false, { now: 0, viewstamp: { vid: 1, seqno: 2 } });
-  machine.gauges();
+  machine.report();
   machine.outstanding("1.1");
   machine.changedNames("shop", 0);
   machine.nextDeadline();

@@ -25,7 +25,7 @@ import { DRIVER_LIMITS } from "../../../src/kernel/replica/contract.ts";
 import type { ReplicaDriver } from "../../../src/kernel/replica/replica.ts";
 import { createDriver } from "../../../src/kernel/replica/start.ts";
 import type { CoreEvent, Effect } from "../../../src/kernel/rsm/events.ts";
-import { PLAIN_MACHINE } from "../../harness/plain-machine.ts";
+import { plainMachine } from "../../harness/plain-machine.ts";
 import { VirtualClock } from "../../harness/virtual-clock.ts";
 
 /** One end of a fake connection. */
@@ -292,9 +292,8 @@ export class Script implements CoreLike {
 export const ABLE: readonly SupportedVersions[] = [{ name: "kv", versions: [1] }];
 
 const machine: ReplicatedMachine = {
-  ...PLAIN_MACHINE,
+  ...plainMachine(ABLE),
   versions: [{ name: "kv", version: 1 }],
-  supported: ABLE,
   begin: () => {},
   upgrade: () => true,
   dryRunMigration: () => ({ next: () => ({ done: true, value: true }) }),
@@ -303,7 +302,6 @@ const machine: ReplicatedMachine = {
   endSession: () => [],
   tick: () => [],
   access: (kind) => ({ needs: [], grows: kind === "command" }),
-  gauges: () => [],
   nextDeadline: () => undefined,
   outstanding: () => [],
   snapshot: () => [][Symbol.iterator](),

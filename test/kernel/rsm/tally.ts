@@ -4,7 +4,7 @@
  */
 import { ViewstampError } from "../../../src/kernel/protocol/errors.ts";
 import type { Applied, ReplicatedMachine } from "../../../src/kernel/protocol/machine.ts";
-import { PLAIN_MACHINE } from "../../harness/plain-machine.ts";
+import { plainMachine } from "../../harness/plain-machine.ts";
 
 export interface Tally extends ReplicatedMachine {
   readonly commands: readonly string[];
@@ -31,14 +31,13 @@ export function tally(
   const encode = (value: string): Uint8Array => new TextEncoder().encode(value);
   const isBad = (): boolean => commands.includes("bad") && !commands.includes("good");
   return {
-    ...PLAIN_MACHINE,
+    ...plainMachine([{ name: "tally", versions: able }]),
     get commands() {
       return commands;
     },
     get versions() {
       return [{ name: "tally", version }];
     },
-    supported: [{ name: "tally", versions: able }],
     begin: ([origin]) => {
       version = origin?.version ?? version;
     },
@@ -64,7 +63,6 @@ export function tally(
     endSession: () => [],
     tick: () => [],
     access: (kind) => ({ needs: [], grows: kind === "command" }),
-    gauges: () => [],
     nextDeadline: () => (commands.includes("wait") ? Number.MAX_SAFE_INTEGER : undefined),
     outstanding: () => [],
     snapshot: () => {

@@ -7,6 +7,7 @@ import { replicated } from "../../../src/kernel/machine/replicated.ts";
 import { cannotRun } from "../../../src/kernel/protocol/machine-versions.ts";
 import { VERSION } from "../../../src/kernel/protocol/release.ts";
 import { withSystem } from "../../../src/services/assembly/machines.ts";
+import { viewstampJobs } from "../../../src/services/jobs/machine/machine.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { until } from "../../harness/until.ts";
 import { HANG_MS } from "../../harness/within.ts";
@@ -90,7 +91,7 @@ scenario("retryAll does not warn of jobs that another call has retried", async (
 });
 
 test("data with a newer built-in machine asks for a later release", () => {
-  const { releasedMachines } = replicated(withSystem(kv));
+  const { releasedMachines } = replicated(withSystem([kv, viewstampJobs])).build;
   const refusalOf = (name) =>
     cannotRun({ supported: [{ name, versions: [1, 2] }], releasedMachines }, [{ name, version: 3 }], "the data has")
       .message;

@@ -90,7 +90,7 @@ test("at feature level 3, a full backlog holds back ticks and commands that pass
   const full = waiting(machines);
   assert.ok(full > 50 && full <= 66, `${full}`);
   assert.is(machines.machine.nextDeadline(machines.calendarOffset), undefined);
-  assert.match(machines.machine.problem(), "start more workers");
+  assert.match(machines.machine.report(machines.now, machines.calendarOffset).problem, "start more workers");
   assert.is(machines.run("m", "shrink", 0), "BacklogFull");
   assert.is(machines.run("m", "run", 0), undefined);
   machines.run("viewstampJobs", "cancelAll", { queue: "q", state: "waiting" });
@@ -132,7 +132,7 @@ test("maxWaiting stops a tick before it runs, and no step halfway through its jo
   for (; machines.now < 3000; machines.now += 1000) machines.tick();
   assert.is(machines.run("m", "run", 0), "QueueFull");
   assert.equal([handled, waiting(machines)], [3, 3]);
-  assert.match(machines.machine.problem(), "start more workers");
+  assert.match(machines.machine.report(machines.now, machines.calendarOffset).problem, "start more workers");
   machines.run("viewstampJobs", "configure", { queue: "q", maxWaiting: 4 });
   machines.tick();
   assert.equal([handled, waiting(machines)], [6, 6]);

@@ -102,7 +102,12 @@ test("generated plans match a reference that undoes each tick with a job for a f
       settle();
       advance(30_000);
       const waits = settle();
-      const seen = [left(), waiting("mail"), waiting("sms"), /start more workers/.test(machines.machine.problem())];
+      const seen = [
+        left(),
+        waiting("mail"),
+        waiting("sms"),
+        /start more workers/.test(machines.machine.report(machines.now, machines.calendarOffset).problem),
+      ];
       const expected = [[...planned.keys()].sort((a, b) => a - b), counts.mail, counts.sms, waits];
       assert.equal(seen, expected, `run ${run}, turn ${turn}`);
     }
@@ -134,10 +139,13 @@ test("a waiting tick is tried once, refuses no command, and is undone although i
   plan({ id: 1, at: 0, queue: "mail" });
   advance(86_400_000);
   assert.equal([counts.ticks, left(), need()], [1, [1], "exempt"]);
-  assert.equal(machines.machine.backingOff(machines.now, machines.calendarOffset), ["planner"]);
+  assert.equal(machines.machine.ticking.backingOff(machines.now, machines.calendarOffset), ["planner"]);
   assert.is(machines.run("planner", "plan", { id: 2, at: 1e9 }), undefined);
   jobs("cancelAll", { queue: "mail", state: "waiting" });
-  assert.equal([left(), waiting("mail"), machines.machine.problem()], [[2], 1, undefined]);
+  assert.equal(
+    [left(), waiting("mail"), machines.machine.report(machines.now, machines.calendarOffset).problem],
+    [[2], 1, undefined],
+  );
 });
 
 test("a tick waits for a full group, and no other group's does", () => {

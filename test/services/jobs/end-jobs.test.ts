@@ -32,7 +32,7 @@ for (const seed of seedsOf(1, 3))
       }
       if (random.chance(0.03)) {
         const copy = replica.restored();
-        deepStrictEqual(account.count(copy.state), account.count(replica.state));
+        for (const read of [account.count, account.figures]) deepStrictEqual(read(copy.state), read(replica.state));
         replica = copy;
       }
       const { state } = replica;

@@ -158,9 +158,9 @@ test("a finished job that has given way keeps its caller's id in a small record"
   replica.add(id, { data: "x".repeat(100), group: "tenant", priority: 1 });
   replica.work("1.1", 0, replica.work("1.1", 1).jobs.map(done));
   const { account } = replica.machine.snapshot;
-  const promised = account.count(replica.state).idBytes;
+  const promised = account.figures(replica.state).idBytes;
   replica.drop(0);
-  assert.ok(account.count(replica.state).idBytes <= promised);
+  assert.ok(account.figures(replica.state).idBytes <= promised);
   assert.ok(promised < 200);
   assert.is(replica.stateOf(id), "done");
   assert.not(replica.restored().add(id).added);

@@ -38,7 +38,7 @@ export class Kv extends Host {
 
   /** The number of stored keys, including those that have expired. */
   get stored(): number | undefined {
-    return this.machine.gauges().find(({ name }) => name === "kv.keys")?.value;
+    return this.machine.report().gauges.find(({ name }) => name === "kv.keys")?.value;
   }
 
   get snapshotBytes(): Uint8Array {

@@ -6,15 +6,14 @@ import type { Gauge } from "../../protocol/gauge.ts";
 import type { Counted } from "../../protocol/machine-memory.ts";
 import type { StepContext } from "../definitions/definition.ts";
 
-/** All figures are upper estimates. The primary reads them after every entry, so only `parts` may take a loop. */
+/** All figures are upper estimates. The primary reads them after every entry, so none may take a loop. */
 export interface Account<State> {
   /** False for a state that a borrowing machine has built itself. Such a state is measured. */
   readonly covers?: (state: State) => boolean;
   /** The whole state, with its indexes and what `onTick` can free. */
   readonly bytes: (state: State) => number;
-  /** How `bytes` divides. Execution depends on `droppableBytes`, so a change to it needs a new machine version. */
-  readonly count?: (state: State) => Partial<Omit<Counted, "bytes">>;
-  readonly parts?: (state: State) => Iterable<readonly [queue: string, bytes: number, isHeldBack: boolean]>;
+  /** What counts towards the quota, if that is less than `bytes`, and how it divides. */
+  readonly count?: (state: State) => Partial<Counted>;
   /** What a refusal adds after "machine … takes …", if this machine is the largest. `gauges` are the machine's own. */
   readonly advice?: (bytes: number, gauges: readonly Gauge[]) => string;
   /** Executes a tick that `Admitter.takeTick` has proposed. Every replica runs it at the same entry. */

@@ -8,14 +8,17 @@ import type { CallAccess, Need, Reserve } from "../../protocol/access.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { Command, CommandContext, Query, QueryContext } from "../definitions/definition.ts";
 
-/** The functions receive input that no schema has checked yet. A service may add more for its `QuotaPolicy`. */
+/** The input is one that no schema has checked yet. */
+export type Hint<State, Value> = (state: State, input: unknown, session: SessionId) => Value | undefined;
+
+/** A service may extend this with optional hints for its own `QuotaPolicy`, which `QuotaSource.hint` evaluates. */
 export interface Hints<State> {
   /** Whether the command is not urgent, so that it can share a sync with the next command. */
-  readonly canWait?: (state: State, input: unknown) => boolean;
-  /** See `MachineIntake.freeInSession`. */
-  readonly freeInSession?: (state: State, input: unknown, session: SessionId) => number | undefined;
+  readonly canWait?: Hint<State, boolean>;
+  /** See `MachineMemory.freeInSession`. */
+  readonly freeInSession?: Hint<State, number>;
   /** For a batch: about how much memory it adds beyond that of its input. */
-  readonly overhead?: (state: State, input: unknown) => number;
+  readonly overhead?: Hint<State, number>;
   /** See `CallAccess.reserve`. */
   readonly reserve?: Reserve;
   /** See `CallAccess.additions`. The input is valid, and `needs` are the rights that it needs. */
@@ -23,6 +26,8 @@ export interface Hints<State> {
   /** For a query. See `CallAccess.reads`. The input is valid. */
   readonly reads?: (input: unknown) => readonly string[];
 }
+
+export type PickHint<Value> = (hints: Hints<object>) => Hint<object, Value> | undefined;
 
 export function withHints<State, Input, Output, Parsed>(
   command: Command<State, Input, Output, Parsed>,

@@ -3,11 +3,12 @@
  * @module
  */
 import type { CallAccess } from "../../protocol/access.ts";
-import type { EntryContext, MachineVersion, Notice } from "../../protocol/machine.ts";
+import type { EntryContext, Notice } from "../../protocol/machine.ts";
 import type { QuotaDeclarations, QuotaPolicy } from "../../protocol/quota.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import { plainPolicy } from "../../quota/plain-policy.ts";
 import type { Account } from "./account.ts";
+import type { Hints, PickHint } from "./hints.ts";
 import type { Executor, Running } from "./interceptor.ts";
 import type { Participants } from "./participants.ts";
 
@@ -17,37 +18,33 @@ export interface Services {
    * cluster runs the system machine.
    */
   readonly intercept: (inner: Executor & Participants, own: () => Running | undefined) => Executor;
-  /** For one of those commands: the command that it wraps, or else its `Hints.overhead`. The input is unchecked. */
-  readonly contentOf: (input: unknown) => Uint8Array | number;
-  /** The system machine's commands that can run a handler of a user's machine, by name. */
-  readonly wrappers: ReadonlyMap<string, { readonly endsSessions: boolean }>;
+  /** The commands that `intercept` executes, by name. */
+  readonly systemCommands: Readonly<Record<string, SystemCommand>>;
   readonly quota: (source: QuotaSource) => QuotaPolicy;
   /** Without it, `ctx.addJob` fails. */
-  readonly outboxes: Outboxes | undefined;
-  /** See `MachineBuild.releasedMachines`. */
-  readonly releasedMachines: readonly string[];
-  /** See `MachineResults.knownFault`. */
-  readonly knownFault: (versions: readonly MachineVersion[]) => string;
+  readonly outboxes?: Outboxes;
 }
 
-export const NO_SERVICES: Services = {
-  intercept: (inner) => inner,
-  contentOf: () => 0,
-  wrappers: /* @__PURE__ */ new Map(),
-  quota: plainPolicy,
-  outboxes: undefined,
-  releasedMachines: [],
-  knownFault: () => "",
-};
+export interface SystemCommand extends Hints<object> {
+  /** Whether the `body` of its input, if that is bytes, is a further command that it executes. */
+  readonly wraps?: true;
+  readonly endsSessions?: true;
+}
+
+export const NO_SERVICES: Services = { intercept: (inner) => inner, systemCommands: {}, quota: plainPolicy };
 
 /** What a `QuotaPolicy` may read. Nothing here throws or changes the state. */
 export interface QuotaSource extends QuotaDeclarations {
   readonly featureLevel: number;
-  readonly running: readonly { readonly account: Account<object> | undefined; readonly state: object }[];
+  readonly running: readonly {
+    readonly name: string;
+    readonly account: Account<object> | undefined;
+    readonly state: object;
+  }[];
   /** The command that a command of the system machine wraps; any other command itself. */
   unwrapped(command: Uint8Array): Uint8Array;
-  /** Evaluates a function that a service has added to the `Hints` of the command's handler. */
-  hint(command: Uint8Array, name: string, session: SessionId): unknown;
+  /** Evaluates the hint that `pick` chooses among those of the command's handler. */
+  hint<Value>(command: Uint8Array, pick: PickHint<Value>, session?: SessionId): Value | undefined;
 }
 
 /** Serves the machines whose definition has `queues`. */

@@ -70,6 +70,11 @@ export function isBuiltIn(machine: AnyMachine): boolean {
   return origins.has(machine);
 }
 
+/** Whether releases add versions to this machine. They cannot once users' machines inherit its newest version. */
+export function getsVersions(machine: AnyMachine): boolean {
+  return machine.version > (origins.get(machine)?.inherited.version ?? machine.version);
+}
+
 /** Calls `define` with a copy of the definition in which each borrowed part is that of the right built-in version. */
 export function withInheritedParts(definition: Fields, define: (resolved: Fields) => AnyMachine): AnyMachine {
   const base = pinnedBase(definition);

@@ -109,6 +109,8 @@ export interface OwnParts {
   readonly restoreEncoded?: () => Required<Omit<EncodedRestoration, "rebuild">>;
   /** At most one machine has this; see `MachineUpdates.history`. */
   readonly historyOf?: (state: object) => WatchHistory;
+  /** See `MachineBuild.knownFaults`. */
+  readonly knownFault?: string;
   /** What clients go by, in place of the machine. */
   readonly signature?: Signature;
 }

@@ -96,7 +96,7 @@ export class ClockPoll {
    */
   guess(now: number): number | undefined {
     const { state, versions, log } = this.#node;
-    if (state.calendarOffset !== undefined || !state.machine.replacesClock || this.hasAgreement) return undefined;
+    if (state.calendarOffset !== undefined || !state.machine.build.replacesClock || this.hasAgreement) return undefined;
     if (!versions.hasFeatureAt(log.end, "strictHandlers")) return undefined;
     const middle = [...this.#samples.values()].sort((a, b) => a.ms - b.ms)[this.#samples.size >> 1];
     return middle && Math.round(middle.ms + this.#shift(now));
@@ -129,12 +129,12 @@ export class ClockPoll {
   }
 
   get #needsDate(): boolean {
-    return this.#node.state.machine.replacesClock || this.hasCalendarMachine;
+    return this.#node.state.machine.build.replacesClock || this.hasCalendarMachine;
   }
 
   get hasCalendarMachine(): boolean {
-    const { calendarVersions, passive, versions } = this.#node.state.machine;
-    return calendarVersions.some(({ name }) => !passive.includes(name) || versionOf(versions, name) > 0);
+    const { build, versions } = this.#node.state.machine;
+    return build.calendarVersions.some(({ name }) => !build.passive.includes(name) || versionOf(versions, name) > 0);
   }
 
   /**
@@ -142,7 +142,7 @@ export class ClockPoll {
    * executed.
    */
   get #isEnabled(): boolean {
-    if (this.#node.state.machine.countsOutages) return true;
+    if (this.#node.state.machine.downtime === "dated") return true;
     return this.#needsDate && this.#node.versions.hasFeatureAt(this.#node.log.end, "calendarTime");
   }
 

@@ -80,7 +80,7 @@ export class MemoryLimits {
   constructor(node: Dependencies) {
     this.#node = node;
     const { state, log } = node;
-    this.#admitter = state.machine.quotaPolicy.admitter({ applied: () => state.appliedSeqno, end: () => log.end });
+    this.#admitter = state.machine.memory.policy.admitter({ applied: () => state.appliedSeqno, end: () => log.end });
   }
 
   /** Whether the request may be appended now. */
@@ -199,7 +199,7 @@ export class MemoryLimits {
    */
   #sessionRefusal({ session }: LiveSession, { body, number }: Request): Refusal | undefined {
     const { state, log } = this.#node;
-    let free = state.machine.freeInSession(body, session.id);
+    let free = state.machine.memory.freeInSession(body, session.id);
     if (free === undefined) return undefined;
     if (number === session.lastNumber + 1) return free < 0 ? SESSION_FULL : undefined;
     for (let seqno = state.applied.seqno + 1; seqno <= log.end && free >= 0; seqno++) {
@@ -218,7 +218,7 @@ export class MemoryLimits {
     // A number for maxStateBytes would end the larger budget outside the heap.
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;
     const quota = isAutomatic ? "quota" : `quota of ${meter.quota(config.view)} bytes`;
-    const cause = state.machine.quotaPolicy.adviceFor({ body, access, usage, quota, uses });
+    const cause = state.machine.memory.policy.adviceFor({ body, access, usage, quota, uses });
     const text = `${cause}, or raise ${isAutomatic ? "the memory" : "maxStateBytes (--max-state-bytes)"} and the heap limit on every node`;
     return { code: "QUOTA_EXCEEDED", text };
   }

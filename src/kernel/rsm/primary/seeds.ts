@@ -36,7 +36,7 @@ export class Seeds {
 
   #logFor(versions: readonly MachineVersion[], now: number): boolean {
     const { state, entropy } = this.#node;
-    if (!state.machine.needsSeed || !hasFeature(versions, "secretSeeds")) return false;
+    if (state.machine.build.users.length === 0 || !hasFeature(versions, "secretSeeds")) return false;
     this.#append(encodeSeed(derivedKey(entropy, this.#vid)), now);
     return true;
   }

@@ -44,7 +44,7 @@ export class LocalReads {
     const { config, state, readiness } = this.#node;
     if (config.view?.acceptors.length !== 1 || !config.isMember() || readiness.hasFailed) return false;
     const { machine, versions } = state;
-    const coming = newestCommon([withoutPassive(readiness.hold.allowed, machine.passive, versions)]) ?? versions;
+    const coming = newestCommon([withoutPassive(readiness.hold.allowed, machine.build.passive, versions)]) ?? versions;
     return !sameVersions(coming, versions) && awaitsUpgrade(this.#node, body, coming);
   }
 

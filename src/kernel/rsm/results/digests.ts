@@ -57,7 +57,7 @@ export class Digests {
     for (const [client, task] of this.#byClient) {
       if (task.running !== undefined || !sameViewstamp(task.asked.endOf, session)) continue;
       this.#attempt(client, task, () => {
-        task.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.digester()) };
+        task.running = { seqno, chunks: state.snapshot(), digest: new StateDigest(state.machine.build.digester()) };
         this.#node.scheduler.requestContinue();
       });
     }

@@ -61,10 +61,10 @@ export function hashAt({ from, hashes }: HashRun, seqno: number): number | undef
   return hashes[seqno - from];
 }
 
-function suspectOf({ seqno, kind, body }: Entry, { memory, userMachines }: ObservedMachine): Suspect {
+function suspectOf({ seqno, kind, body }: Entry, { memory, build }: ObservedMachine): Suspect {
   const callee = kind === "command" ? memory.calleeOf(loggedCall(body).body) : undefined;
   if (callee !== undefined)
-    return { name: callee.name, isLikely: userMachines.some((name) => callee.name.startsWith(`${name}.`)) };
+    return { name: callee.name, isLikely: build.users.some((name) => callee.name.startsWith(`${name}.`)) };
   // The first entry hashes the whole state.
   return { name: seqno === 1 ? "init" : (HOOKS[kind] ?? `an entry of the kind "${kind}"`), isLikely: false };
 }

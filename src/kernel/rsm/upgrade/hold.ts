@@ -74,7 +74,7 @@ export class UpgradeHold implements HeldVersions {
   #hasLogged = false;
 
   constructor(node: Dependencies, recorded: RecordedResult | undefined) {
-    const { supported } = node.state.machine;
+    const { supported } = node.state.machine.build;
     this.#node = node;
     this.#floor = node.options.floorVersions ?? [];
     this.#newest = supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }));
@@ -112,7 +112,7 @@ export class UpgradeHold implements HeldVersions {
   }
 
   get status(): NodeStatus["hold"] {
-    const { passive } = this.#node.state.machine;
+    const { passive } = this.#node.state.machine.build;
     const machines = this.#limits
       .filter(({ name }) => !passive.includes(name) || versionOf(this.#binding, name) > 0)
       .map(({ name, newest, until }) => ({
@@ -151,7 +151,7 @@ export class UpgradeHold implements HeldVersions {
       prolonged.length === 0
         ? this.#due
         : this.#newest.flatMap(({ name }) => [...prolonged, ...this.#due].find((one) => one.name === name) ?? []);
-    if (!sameVersions(limits, this.#limits)) this.#allowed = within(state.machine.supported, limits);
+    if (!sameVersions(limits, this.#limits)) this.#allowed = within(state.machine.build.supported, limits);
     this.#limits = limits;
   }
 
@@ -173,7 +173,7 @@ export class UpgradeHold implements HeldVersions {
     const earliest = this.#firstStarts.get(ABSENCE) ?? Number.NEGATIVE_INFINITY;
     const binding = this.#binding;
     // An edited definition only stands in for the old code, so it must not go on doing that.
-    const edited = this.#node.state.machine.edits.filter(({ name }) => versionOf(binding, name) > 0).toReversed();
+    const edited = this.#node.state.machine.build.edits.filter(({ name }) => versionOf(binding, name) > 0).toReversed();
     const permitted = [edited, upgradeAfterMs === undefined ? this.#floor : []].reduce(newestOfBoth, binding);
     const limits = this.#newest.flatMap(({ name, version: newest }) => {
       const isBuiltIn = this.#isBuiltIn(name);
@@ -191,7 +191,7 @@ export class UpgradeHold implements HeldVersions {
   #withLevelsAwaited(limits: Limit[]): Limit[] {
     const level = limits.find(({ name }) => name === SYSTEM_MACHINE);
     if (level === undefined) return limits;
-    const { levelledVersions, supported } = this.#node.state.machine;
+    const { levelledVersions, supported } = this.#node.state.machine.build;
     const waiting = levelledVersions.filter((one) => one.level > level.version);
     return this.#newest.flatMap(({ name, version: newest }) => {
       const own = limits.find((one) => one.name === name);

@@ -62,7 +62,7 @@ export class Upgrade {
     if (readiness.hasFailed) return undefined;
     // A member that is reconnecting may have a new build. It soon reports its versions, or is removed.
     const known = this.#builds().filter((build) => build !== undefined);
-    const to = this.#newestOf([withoutPassive(readiness.hold.allowed, machine.passive, versions), ...known]);
+    const to = this.#newestOf([withoutPassive(readiness.hold.allowed, machine.build.passive, versions), ...known]);
     return to === undefined || sameVersions(to, versions) ? undefined : to;
   }
 
@@ -95,7 +95,7 @@ export class Upgrade {
     const { readiness, log, state } = this.#node;
     // A fast path, because this runs at every tick.
     if (this.#runsNewest) return undefined;
-    const { passive, supported } = state.machine;
+    const { passive, supported } = state.machine.build;
     const offered = withoutPassive(readiness.offered, passive, state.versions);
     // Upgrades go one at a time, because an appended entry may still be lost or fail to migrate.
     if (log.upgrades.firstAfter(state.appliedSeqno) !== undefined) return undefined;
@@ -118,7 +118,7 @@ export class Upgrade {
   #withLevelFirst(to: readonly MachineVersion[]): readonly MachineVersion[] {
     const { calendarOffset, machine, versions } = this.#node.state;
     const bringsDate = hasFeature(to, "strictHandlers") && !hasFeature(versions, "strictHandlers");
-    if (!bringsDate || !machine.replacesClock || calendarOffset !== undefined) return to;
+    if (!bringsDate || !machine.build.replacesClock || calendarOffset !== undefined) return to;
     const level = to.filter(({ name }) => name === SYSTEM_MACHINE);
     return newestOfBoth(versions, level);
   }
@@ -137,7 +137,7 @@ export class Upgrade {
    */
   #withoutEarlyCalendar(wanted: MachineVersion): MachineVersion {
     const { calendarOffset, machine, versions } = this.#node.state;
-    const needsDate = machine.calendarVersions.some((one) => sameVersions([one], [wanted]));
+    const needsDate = machine.build.calendarVersions.some((one) => sameVersions([one], [wanted]));
     if (!needsDate || calendarOffset !== undefined) return wanted;
     return versions.find(({ name }) => name === wanted.name) ?? wanted;
   }

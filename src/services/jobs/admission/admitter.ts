@@ -7,7 +7,7 @@ import type { QuotaTick, SetAside } from "../machine/quota/figures.ts";
 import { SHORTAGE } from "../machine/quota/shares.ts";
 import { demandOf, freeAfter, freeOutOfTurn, isRefusedAtOnce } from "./demands.ts";
 import { FirstRecordWait } from "./first-record-wait.ts";
-import { type Usage as JobUsage, leastFreeForJobs, withJobs } from "./free-quota.ts";
+import { type Usage as JobUsage, leastFreeForJobs } from "./free-quota.ts";
 import type { JobMemory } from "./job-memory.ts";
 import { QuotaTicks } from "./ticks.ts";
 
@@ -27,7 +27,6 @@ export class JobAdmitter implements Admitter<JobDemand> {
   readonly #wait: FirstRecordWait = new FirstRecordWait();
   /** The last large value of a step that was admitted. Until it is executed, the state does not show its turn. */
   #stepSeqno = 0;
-  #last: { readonly plain: Usage; readonly usage: JobUsage } | undefined;
 
   constructor(memory: JobMemory, log: LogPosition, takesShortages: () => boolean) {
     this.#memory = memory;
@@ -37,11 +36,13 @@ export class JobAdmitter implements Admitter<JobDemand> {
 
   /** No command has less free quota than a job for the longest queue. */
   isNear(body: Uint8Array, usage: Usage, growth: number): boolean {
-    return growth >= leastFreeForJobs(this.#withJobs(usage), true) || this.#memory.setAsideBy(body) !== undefined;
+    return (
+      growth >= leastFreeForJobs(this.#memory.withJobs(usage), true) || this.#memory.setAsideBy(body) !== undefined
+    );
   }
 
   demandOf(command: Candidate, plain: Usage): JobDemand | undefined {
-    const usage = this.#withJobs(plain);
+    const usage = this.#memory.withJobs(plain);
     const setAside = this.#memory.setAsideBy(command.body);
     const demand = setAside ? this.#demandToSetAside(setAside, usage) : demandOf(command, usage, this.#memory);
     return demand && { ...demand, bodyBytes: command.body.length };
@@ -52,7 +53,7 @@ export class JobAdmitter implements Admitter<JobDemand> {
     if (fits && !(kind === "firstRecord" && this.#ticks.isLoweringLimit)) return "admit";
     if (hasTurn && this.#stepSeqno > this.#log.applied()) return "wait";
     if (this.#wait.letsPass(kind, bodyBytes, now)) return "admit";
-    return isRefusedAtOnce(kind, this.#withJobs(usage)) ? "refuse" : "measure";
+    return isRefusedAtOnce(kind, this.#memory.withJobs(usage)) ? "refuse" : "measure";
   }
 
   appended(kind: string, bodyBytes: number): void {
@@ -60,7 +61,7 @@ export class JobAdmitter implements Admitter<JobDemand> {
   }
 
   takeTick(usage: Usage): QuotaTick | undefined {
-    return this.#ticks.take(this.#withJobs(usage));
+    return this.#ticks.take(this.#memory.withJobs(usage));
   }
 
   #demandToSetAside(setAside: SetAside, usage: JobUsage): Omit<JobDemand, "bodyBytes"> {
@@ -70,11 +71,5 @@ export class JobAdmitter implements Admitter<JobDemand> {
     const hasTurn = setAside.turn.ahead === undefined;
     const isSure = hasTurn && this.#stepSeqno <= this.#log.applied();
     return { ...demand, hasTurn, free: isSure ? free : Math.min(free, freeOutOfTurn(setAside, usage)) };
-  }
-
-  /** All commands between two executed entries share one usage. */
-  #withJobs(plain: Usage): JobUsage {
-    if (this.#last?.plain !== plain) this.#last = { plain, usage: withJobs(plain) };
-    return this.#last.usage;
   }
 }

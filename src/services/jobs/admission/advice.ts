@@ -7,13 +7,13 @@ import { freeForWrites } from "../../../kernel/quota/usage.ts";
 import { addedJobsOf, type SetAside } from "../machine/quota/figures.ts";
 import { HELD_BY_BEGUN_JOBS, ID_ADVICE, NEVER_FITS, WAITS_FOR_TURN } from "../quota-texts.ts";
 import { doBegunJobsExceedReserve, neverFits } from "./demands.ts";
-import { areIdsLarger, type Usage, withJobs } from "./free-quota.ts";
+import { areIdsLarger, type Usage } from "./free-quota.ts";
 import type { JobMemory } from "./job-memory.ts";
 
 /** `undefined` if the state is simply full. `largest` names what takes most of the quota. */
 export function jobAdvice(excess: Excess, largest: string, memory: JobMemory): string | undefined {
   const { body, access, quota } = excess;
-  const usage = excess.usage && withJobs(excess.usage);
+  const usage = excess.usage && memory.withJobs(excess.usage);
   const setAside = memory.setAsideBy(body);
   if (setAside?.value !== undefined) return largeValueAdvice(setAside, usage, quota, largest);
   if (setAside !== undefined)
@@ -35,7 +35,7 @@ function largeValueAdvice(setAside: SetAside, usage: Usage | undefined, quota: s
 
 /** Names what keeps new jobs out, and what to do about it. */
 function fullBacklogTexts(usage: Usage, keepsIds: boolean): [subject: string, advice: string] {
-  const { backlogBytes, failedBytes, rateBytes } = usage.counted;
+  const { backlogBytes, failedBytes, rateBytes } = usage.jobs;
   if (keepsIds && areIdsLarger(usage)) return ["the ids of finished jobs have reached their", ID_ADVICE];
   if (rateBytes > Math.max(backlogBytes, failedBytes))
     return [

@@ -17,7 +17,7 @@ import {
   type Usage,
   withJobs,
 } from "./free-quota.ts";
-import type { JobMemory } from "./job-memory.ts";
+import { type JobMemory, NO_JOBS } from "./job-memory.ts";
 import { freeForFirstRecords } from "./shortage.ts";
 
 /** The threshold of a command that sets nothing aside. Gives `undefined` if it uses no quota. */
@@ -40,7 +40,7 @@ function demandOfWork(command: Candidate, plain: Demand, claim: Claim | undefine
   const { reserve } = command.access;
   const { reserveBytes } = plain;
   // Once the machine knows of the shortage, it bounds records itself, so we set no limit here.
-  const isShort = usage.counted.work?.shortage !== undefined;
+  const isShort = usage.jobs.work?.shortage !== undefined;
   if (isShort && claim === "record") return undefined;
   if (isShort && claim === "firstRecord")
     return { kind: claim, free: freeForFirstRecords(usage, command.body.length), reserveBytes };
@@ -69,7 +69,7 @@ function freeForAddedJobs(
     (backlog < reserve ||
       ((addsTo.length === 1 || addsTo.includes(addsFrom)) && backlog <= memory.backlogOf(addsFrom)));
   // Ids outlast their jobs, so running more jobs would not free them.
-  const fillsWithIds = keepsIds === true && areIdsLarger(usage) && usage.counted.idBytes > reserve;
+  const fillsWithIds = keepsIds === true && areIdsLarger(usage) && usage.jobs.idBytes > reserve;
   // The session of an undo may also be the one that floods a queue, so its claim holds only for a backlog below the
   // reserve.
   const isClaimed = claim === "undo" ? backlog < reserve : claim !== undefined;
@@ -96,9 +96,9 @@ export function freeAfter(setAside: SetAside, usage: Usage, memory: Pick<JobMemo
  * free, it keeps all that a full backlog leaves, and at least as much as the begun jobs hold.
  */
 export function freeOutOfTurn({ bytes, turn }: SetAside, usage: Usage): number {
-  const { quota, outsideWeight, counted } = usage;
+  const { quota, outsideWeight, jobs } = usage;
   const charge = bytes * outsideWeight;
-  const begun = (counted.work?.begunBytes ?? 0) * outsideWeight + charge;
+  const begun = (jobs.work?.begunBytes ?? 0) * outsideWeight + charge;
   const left = freeForWrites(usage) - charge;
   const asJob = leastFreeForJobs(usage, false) - charge * (1 + 1 / SHORTAGE.backlogPerFree);
   // The first job can use this much of the reserve, so the others take nothing from it while they hold less.
@@ -108,18 +108,15 @@ export function freeOutOfTurn({ bytes, turn }: SetAside, usage: Usage): number {
 
 /** Whether a large value would be refused even if the state were empty. */
 export function neverFits(setAside: SetAside, usage: Usage): boolean {
-  const empty = withJobs(usageOf(usage.quota, usage.outsideWeight, NOTHING_COUNTED, NOTHING_COUNTED));
+  const empty = withJobs(usageOf(usage.quota, usage.outsideWeight, NOTHING_COUNTED, NOTHING_COUNTED), NO_JOBS);
   return freeAfter(setAside, empty, { backlogOf: () => 0 }) <= 0;
 }
 
-export function doBegunJobsExceedReserve({ quota, counted, outsideWeight }: Usage): boolean {
-  return (counted.work?.begunBytes ?? 0) * outsideWeight > quota * WORK_RESERVE.share;
+export function doBegunJobsExceedReserve({ quota, jobs, outsideWeight }: Usage): boolean {
+  return (jobs.work?.begunBytes ?? 0) * outsideWeight > quota * WORK_RESERVE.share;
 }
 
 /** Jobs are counted and need no measurement, and waiting for one would hold up the handlers that share the session. */
-export function isRefusedAtOnce(kind: string, { counted, bytes }: Usage): boolean {
-  return (
-    kind === "firstRecord" ||
-    (kind === "jobs" && 2 * (counted.backlogBytes + counted.idBytes + counted.rateBytes) > bytes)
-  );
+export function isRefusedAtOnce(kind: string, { jobs, bytes }: Usage): boolean {
+  return kind === "firstRecord" || (kind === "jobs" && 2 * (jobs.backlogBytes + jobs.idBytes + jobs.rateBytes) > bytes);
 }

@@ -5,7 +5,6 @@
  */
 
 import type { Gauge } from "../../../kernel/protocol/machine.ts";
-import type { Counted } from "../../../kernel/protocol/machine-memory.ts";
 import type { Usage as PlainUsage } from "../../../kernel/protocol/quota.ts";
 import { freeForWrites, freeInReserve, gaugeWithin } from "../../../kernel/quota/usage.ts";
 import { LOCK_RESERVES } from "../../locks/machine/reserves.ts";
@@ -16,28 +15,13 @@ import { DROPPABLE_SHARE, SHORTAGE, WORK_RESERVE } from "../machine/quota/shares
 export interface Usage extends PlainUsage {
   /** What an average byte of the jobs takes of `quota`. */
   readonly jobWeight: number;
-  readonly counted: Counted & JobFigures;
+  readonly jobs: JobFigures;
 }
 
-const NO_JOBS: JobFigures = {
-  backlogBytes: 0,
-  droppableOutsideBytes: 0,
-  idBytes: 0,
-  failedBytes: 0,
-  rateBytes: 0,
-  workerBytes: 0,
-  followBytes: 0,
-  work: undefined,
-};
-
-export function withJobs(usage: PlainUsage): Usage {
-  const { quota, bytes, reservedBytes, charge, outsideWeight } = usage;
-  const counted = (
-    "backlogBytes" in usage.counted ? usage.counted : { ...usage.counted, ...NO_JOBS }
-  ) as Usage["counted"];
-  const jobBytes = counted.backlogBytes + counted.idBytes + counted.rateBytes;
-  const jobWeight = weightOf(jobBytes, counted.outsideBytes, outsideWeight);
-  return { quota, bytes, reservedBytes, charge, outsideWeight, jobWeight, counted };
+export function withJobs(usage: PlainUsage, jobs: JobFigures): Usage {
+  const { quota, bytes, reservedBytes, charge, outsideWeight, counted } = usage;
+  const jobWeight = weightOf(jobs.backlogBytes + jobs.idBytes + jobs.rateBytes, counted.outsideBytes, outsideWeight);
+  return { quota, bytes, reservedBytes, charge, outsideWeight, counted, jobWeight, jobs };
 }
 
 function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): number {
@@ -49,16 +33,16 @@ function weightOf(bytes: number, outsideBytes: number, outsideWeight: number): n
  * that have one, for which the caller gives `ownIdBytes`.
  */
 export function freeForJobs(usage: Usage, ownBacklogBytes: number, ownIdBytes?: number): number {
-  const { idBytes, failedBytes } = usage.counted;
+  const { idBytes, failedBytes } = usage.jobs;
   const ids = ownIdBytes === undefined ? 0 : idBytes - failedBytes + ownIdBytes;
-  const bytes = (wholeBacklogOf(usage.counted) + ownBacklogBytes + ids) / 2;
+  const bytes = (wholeBacklogOf(usage.jobs) + ownBacklogBytes + ids) / 2;
   return freeForWrites(usage) - Math.ceil((bytes * usage.jobWeight) / SHORTAGE.backlogPerFree);
 }
 
 /** The free quota of a queue that had the whole backlog. No queue has less. */
 export function leastFreeForJobs(usage: Usage, keepsIds: boolean): number {
-  const { idBytes, failedBytes } = usage.counted;
-  return freeForJobs(usage, wholeBacklogOf(usage.counted), keepsIds ? idBytes - failedBytes : undefined);
+  const { idBytes, failedBytes } = usage.jobs;
+  return freeForJobs(usage, wholeBacklogOf(usage.jobs), keepsIds ? idBytes - failedBytes : undefined);
 }
 
 /** Locks that use their own reserve take nothing from this one. */
@@ -69,18 +53,18 @@ export function freeForSteps({ quota, charge, reservedBytes }: Usage): number {
 
 /** Workers and waits for results are counted apart, so that neither keeps out the other. */
 export function freeForClients(usage: Usage, kind: "worker" | "follow"): number {
-  return freeInReserve(usage, WORK_RESERVE, kind === "worker" ? usage.counted.workerBytes : usage.counted.followBytes);
+  return freeInReserve(usage, WORK_RESERVE, kind === "worker" ? usage.jobs.workerBytes : usage.jobs.followBytes);
 }
 
 /** Steps that have used up the reserve must not keep out the commits and messages that would end their jobs. */
 export function freeForWork(usage: Usage): number {
-  const begun = (usage.counted.work?.begunBytes ?? 0) * usage.jobWeight;
+  const begun = (usage.jobs.work?.begunBytes ?? 0) * usage.jobWeight;
   return freeForSteps(usage) + Math.min(begun, usage.quota * WORK_RESERVE.share);
 }
 
 /** Finished jobs may fill whatever live data leaves free, and at least their reserve. In bytes as jobs count them. */
 export function droppableLimits(usage: Usage): { readonly maxBytes: number; readonly reserveBytes: number } {
-  const { droppableBytes, droppableOutsideBytes } = usage.counted;
+  const { droppableBytes, droppableOutsideBytes } = usage.jobs;
   const weight = weightOf(droppableBytes, droppableOutsideBytes, usage.outsideWeight);
   const reserveBytes = (usage.quota * DROPPABLE_SHARE) / weight;
   return { maxBytes: Math.max(freeForWrites(usage) / weight, reserveBytes), reserveBytes };
@@ -92,13 +76,13 @@ export function jobGauges(
   longestBacklogBytes: number,
   mostIdBytes: number,
 ): Record<"backlog" | "work" | "finished", Gauge[]> {
-  const { backlogBytes, droppableBytes, idBytes, failedBytes, work } = usage.counted;
+  const { backlogBytes, droppableBytes, idBytes, failedBytes, work } = usage.jobs;
   const asJobs = (free: number): number =>
     (free / usage.jobWeight) * (SHORTAGE.backlogPerFree / (SHORTAGE.backlogPerFree + 1));
   const freeJobBytes = asJobs(freeForJobs(usage, longestBacklogBytes));
   const freeIdBytes = asJobs(freeForJobs(usage, longestBacklogBytes, mostIdBytes));
   return {
-    backlog: work || backlogBytes > 0 ? gaugeWithin("backlog_bytes", wholeBacklogOf(usage.counted), freeJobBytes) : [],
+    backlog: work || backlogBytes > 0 ? gaugeWithin("backlog_bytes", wholeBacklogOf(usage.jobs), freeJobBytes) : [],
     work: workGauges(usage, freeJobBytes),
     finished: [
       ...(areIdsLarger(usage) ? gaugeWithin("job_id_bytes", idBytes - failedBytes, freeIdBytes) : []),
@@ -108,7 +92,7 @@ export function jobGauges(
 }
 
 function workGauges(usage: Usage, freeJobBytes: number): Gauge[] {
-  const { backlogBytes, work } = usage.counted;
+  const { backlogBytes, work } = usage.jobs;
   if (work === undefined) return [];
   const { begunBytes, shortage, unfinishedJobs } = work;
   const free = shortage ? shortage.maxBegunBytes - begunBytes : freeForSteps(usage) / usage.outsideWeight;
@@ -121,6 +105,6 @@ function workGauges(usage: Usage, freeJobBytes: number): Gauge[] {
 }
 
 /** Whether the ids of finished jobs, rather than unfinished or failed jobs, are what keeps out a job with an id. */
-export function areIdsLarger({ counted }: Usage): boolean {
-  return counted.idBytes - counted.failedBytes > wholeBacklogOf(counted);
+export function areIdsLarger({ jobs }: Usage): boolean {
+  return jobs.idBytes - jobs.failedBytes > wholeBacklogOf(jobs);
 }

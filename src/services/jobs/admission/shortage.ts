@@ -35,7 +35,7 @@ export function isAlike(a: Shortage | undefined, b: Shortage | undefined): boole
  * too late. A backlog that could all run at once needs no limit.
  */
 export function newRunningLimit(usage: Usage): number | undefined {
-  const { running, unfinishedJobs = 0 } = usage.counted.work ?? {};
+  const { running, unfinishedJobs = 0 } = usage.jobs.work ?? {};
   if (running === undefined) return undefined;
   const free = freeForWrites(usage) + running.bytes;
   const reserve = usage.quota * WORK_RESERVE.share;
@@ -45,7 +45,7 @@ export function newRunningLimit(usage: Usage): number | undefined {
   return Math.abs(limit - running.maxBytes) > limit * RUNNING.slack ? limit : undefined;
 }
 
-export function freeForFirstRecords({ counted: { work }, outsideWeight }: Usage, recordBytes: number): number {
+export function freeForFirstRecords({ jobs: { work }, outsideWeight }: Usage, recordBytes: number): number {
   assert(work?.shortage !== undefined, "first records are ordinary writes until free quota is short");
   const { shortage, begunBytes } = work;
   // The record itself must fit too, but waiting can free no more than the begun jobs hold.

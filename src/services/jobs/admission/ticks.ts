@@ -35,7 +35,7 @@ export class QuotaTicks {
   }
 
   #takeShortage(usage: Usage): QuotaTick | undefined {
-    const { work } = usage.counted;
+    const { work } = usage.jobs;
     if (work === undefined || this.#shortageSeqno > this.#log.applied()) return undefined;
     const shortage = shortageOf(usage, work);
     if (isAlike(shortage, work.shortage) || !this.#takesShortages()) return undefined;
@@ -55,7 +55,7 @@ export class QuotaTicks {
   /** One such tick is in flight at a time, unless they fall behind; then one follows every other entry. */
   #takeDrop(usage: Usage): QuotaTick | undefined {
     const { maxBytes, reserveBytes } = droppableLimits(usage);
-    const excess = usage.counted.droppableBytes - maxBytes;
+    const excess = usage.jobs.droppableBytes - maxBytes;
     if (excess <= 0) return undefined;
     if (this.#dropSeqno > this.#log.applied() && (excess < reserveBytes || this.#dropSeqno === this.#log.end()))
       return undefined;

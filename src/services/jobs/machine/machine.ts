@@ -7,7 +7,7 @@ import { parseInput } from "../../../kernel/machine/checks/input.ts";
 import { withAccount } from "../../../kernel/machine/contracts/account.ts";
 import { withReads } from "../../../kernel/machine/contracts/hints.ts";
 import { withOperations } from "../../../kernel/machine/contracts/participants.ts";
-import { builtIn, withDowntime } from "../../../kernel/machine/definitions/built-in.ts";
+import { builtIn, withDowntime, withOwnParts } from "../../../kernel/machine/definitions/built-in.ts";
 import { command, defineMachine, query } from "../../../kernel/machine/definitions/define.ts";
 import type {
   AnyMachine,
@@ -127,13 +127,21 @@ function onQuotaTick(tables: Tables, tick: QuotaTick, ctx: StepContext, rules: J
     execute(tables, ctx, rules, (execution) => limitRunning(execution, tick.maxRunningBytes));
 }
 
+/** A replay cannot tell whether it has met this fault, because the snapshot that it began with shows no trace of it. */
+const FAULT_OF_VERSION_3 =
+  "If jobs had children in their parent's queue, the cause is probably a fault of viewstamp 0.5.0 instead";
+
 function accountOf(rules: JobsRules): JobsAccount<Tables> {
+  const droppableBytes = (tables: Tables): number => (rules.dropsData ? tables.droppableBytes : 0);
   return {
     bytes: (tables) => tables.bytes,
     count: (tables) => ({
-      backlogBytes: tables.backlogBytes,
-      droppableBytes: rules.dropsData ? tables.droppableBytes : 0,
+      bytes: tables.bytes - droppableBytes(tables),
       outsideBytes: tables.ledger.outsideBytes - tables.ledger.droppableOutsideBytes + tables.heldResults.valueBytes,
+    }),
+    figures: (tables) => ({
+      backlogBytes: tables.backlogBytes,
+      droppableBytes: droppableBytes(tables),
       droppableOutsideBytes:
         tables.ledger.droppableOutsideBytes + tables.recentOutcomes.largeBytes - tables.heldResults.sharedBytes,
       idBytes: tables.ledger.idBytes,
@@ -146,8 +154,13 @@ function accountOf(rules: JobsRules): JobsAccount<Tables> {
     backlogOf: ({ ledger }, queue) => ledger.wholeBacklogOf(queue),
     idBytesOf: ({ ledger }, queue) => ledger.of(queue).idBytes - ledger.of(queue).failedBytes,
     runsUndo: ({ sessions }, session) => (sessions.get(session)?.undoRuns ?? 0) > 0,
-    parts: (tables) =>
-      Array.from(tables.queues, ([name, queue]) => [name, queue.bytes, isHeldBack(tables, queue)] as const),
+    queues: (tables, machine) =>
+      Array.from(tables.queues, ([queue, one]) => ({
+        machine,
+        queue,
+        bytes: one.bytes,
+        ...(isHeldBack(tables, one) && { isHeldBack: true }),
+      })),
     ...(rules.dropsData && { onTick: (tables, tick, ctx) => onQuotaTick(tables, tick as QuotaTick, ctx, rules) }),
   };
 }
@@ -326,6 +339,7 @@ function define(version: JobsVersion): AnyMachine {
     ...(rules.reportsChanges && { changedNames: (tables: Tables, after: number) => tables.changes.since(after) }),
     client: { errorOf, lowestVersion },
   });
+  if (version === 3) return withOwnParts(machine, { knownFault: FAULT_OF_VERSION_3 });
   if (!rules.hasIdempotencyKeys) return machine;
   return withDowntime(machine, (tables, _, reading) => saltFrom(tables as Tables, reading));
 }

@@ -46,7 +46,7 @@ function startWhenSwitched(node: SimNode, ctx: FaultContext, random: Random): vo
   const hasSwitched = ({ core, started }: SimNode): boolean => {
     const machine = core?.state.machine;
     if (machine === undefined || started < ctx.newestBuild) return false;
-    return machine.supported.every(({ versions }, at) => machine.versions[at]?.version === versions.at(-1));
+    return machine.build.supported.every(({ versions }, at) => machine.versions[at]?.version === versions.at(-1));
   };
   later(ctx, random, 50, 300, () => {
     if (ctx.nodes.some(hasSwitched)) node.start();

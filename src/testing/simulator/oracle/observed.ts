@@ -17,7 +17,7 @@ export interface ObservedState {
   query(body: Uint8Array): Uint8Array;
   readonly machine: {
     readonly versions: readonly MachineVersion[];
-    readonly supported: readonly SupportedVersions[];
+    readonly build: { readonly supported: readonly SupportedVersions[] };
     outstanding(session: string): readonly Uint8Array[];
     nextDeadline(calendarOffset?: number): number | undefined;
   };

@@ -25,7 +25,7 @@ export class Instance {
 
   /** Whether an edited definition runs an older version, and so may give other results than the old code. */
   get standsIn(): boolean {
-    return standingIn(this.machine.edits, this.machine.versions).length > 0;
+    return standingIn(this.machine.build.edits, this.machine.versions).length > 0;
   }
 
   get states(): ReadonlyMap<string, object> {

@@ -446,7 +446,7 @@ export class SimCluster {
 }
 
 function runsNewest({ state: { machine } }: ObservedCore): boolean {
-  return machine.supported.every(({ versions }, at) => machine.versions[at]?.version === versions.at(-1));
+  return machine.build.supported.every(({ versions }, at) => machine.versions[at]?.version === versions.at(-1));
 }
 
 /** How many snapshot chunks a primary sends before the learner must ask for more. */

@@ -75,7 +75,7 @@ export function stateOf(
     time: 0,
     sessions: Object.assign([], { size: 0 }),
     query: () => NO_BYTES,
-    machine: { versions: [], supported: [], nextDeadline: () => undefined, outstanding: () => outstanding },
+    machine: { versions: [], build: { supported: [] }, nextDeadline: () => undefined, outstanding: () => outstanding },
     snapshot: () => [bytes][Symbol.iterator](),
   };
 }

@@ -3,14 +3,16 @@
  * @module
  */
 import type { Account } from "../../../../kernel/machine/contracts/account.ts";
-import type { Hints } from "../../../../kernel/machine/contracts/hints.ts";
+import type { Hint, Hints } from "../../../../kernel/machine/contracts/hints.ts";
 import type { CallAccess } from "../../../../kernel/protocol/access.ts";
-import type { Counted } from "../../../../kernel/protocol/machine-memory.ts";
+import type { MemoryUse } from "../../../../kernel/protocol/machine-memory.ts";
 import type { SessionId } from "../../../../kernel/protocol/session.ts";
 
 export interface JobFigures {
   /** The part of `bytes` that unfinished jobs take. */
   readonly backlogBytes: number;
+  /** What a tick about the quota can free. Execution depends on it, so a change to it needs a new machine version. */
+  readonly droppableBytes: number;
   /** The part of `droppableBytes` that lies outside the heap. */
   readonly droppableOutsideBytes: number;
   /** The part of `bytes` that finished jobs keep: their ids, and failed jobs as a whole. */
@@ -30,7 +32,9 @@ export interface JobFigures {
 }
 
 export interface JobsAccount<State> extends Account<State> {
-  readonly count: (state: State) => JobFigures & Partial<Counted>;
+  readonly figures: (state: State) => JobFigures;
+  /** Unlike the other figures, this takes a loop. */
+  readonly queues: (state: State, machine: string) => MemoryUse[];
   /** One queue's part of `wholeBacklogOf`. */
   readonly backlogOf: (state: State, queue: string) => number;
   /** One queue's part of `idBytes`, without `failedBytes`. */
@@ -41,8 +45,8 @@ export interface JobsAccount<State> extends Account<State> {
 
 export interface JobHints<State> extends Hints<State> {
   /** The input is valid. */
-  readonly claim?: (state: State, input: unknown, session: SessionId) => Claim | undefined;
-  readonly setsAside?: (state: State, input: unknown) => SetAside | undefined;
+  readonly claim?: Hint<State, Claim>;
+  readonly setsAside?: Hint<State, SetAside>;
 }
 
 /** The `additions` of a call that may add jobs. */

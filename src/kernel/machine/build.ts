@@ -1,0 +1,44 @@
+/**
+ * Reads the facts of a build from its machines' definitions.
+ * @module
+ */
+import type { MachineBuild } from "../protocol/machine.ts";
+import { FEATURE_LEVELS } from "../protocol/machine-versions.ts";
+import { declaresAllow } from "./definitions/allow.ts";
+import { getsVersions } from "./definitions/built-in.ts";
+import { isEdited } from "./definitions/call-version.ts";
+import { definitionsOf } from "./definitions/chain.ts";
+import type { AnyMachine } from "./definitions/definition.ts";
+import type { Parts } from "./definitions/parts.ts";
+import { digester } from "./digest.ts";
+import type { Router } from "./router.ts";
+import { hasIndexes } from "./state.ts";
+
+export function buildOf(machines: readonly AnyMachine[], router: Router, passive: readonly string[]): MachineBuild {
+  const runners = [...router.all.values()];
+  const supported = runners.map(({ name, versions }) => ({ name, versions }));
+  const all = runners.flatMap(({ chain }) => chain);
+  const ofUsers = router.users.flatMap(({ chain }) => chain);
+  const edited = machines.flatMap(definitionsOf).filter(isEdited);
+  return {
+    supported,
+    users: router.users.map(({ name }) => name),
+    releasedMachines: machines.filter(getsVersions).map(({ name }) => name),
+    passive,
+    edits: edited.map(({ name, since, version }) => ({ name, since: since!, version })),
+    calendarVersions: all.flatMap(({ name, version, calendar }) => (calendar ? { name, version } : [])),
+    levelledVersions: ofUsers.flatMap((parts) => {
+      const level = levelNeededBy(parts);
+      return level === 0 ? [] : { name: parts.name, version: parts.version, level };
+    }),
+    knownFaults: all.flatMap(({ name, version, knownFault: text }) => (text ? { name, version, text } : [])),
+    replacesClock: ofUsers.some(({ checks }) => checks?.clock !== false),
+    digester: () => digester(supported),
+  };
+}
+
+/** The feature level without which a version of a user's machine does not run as it is declared; 0 for any. */
+function levelNeededBy(parts: Parts): number {
+  if (declaresAllow(parts as unknown as AnyMachine)) return FEATURE_LEVELS.allow;
+  return hasIndexes(parts) ? FEATURE_LEVELS.indexes : 0;
+}
