@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { UptimeReading } from "../../protocol/uptime.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine } from "./definition.ts";
 import type { OwnParts, Parts } from "./parts.ts";
@@ -35,14 +34,6 @@ export function withOwnParts<Machine extends AnyMachine>(machine: Machine, own: 
     Object.entries({ ...own, hasOwnParts: true }).map(([name, value]) => [name, { value }]),
   );
   return Object.freeze(Object.defineProperties({ ...machine }, descriptors));
-}
-
-/** Tells a machine of the downtime that the cluster has proved. */
-export function withDowntime<Machine extends AnyMachine>(
-  machine: Machine,
-  count: (state: ReturnType<Machine["init"]>, ms: number, reading: UptimeReading | undefined) => void,
-): Machine {
-  return withOwnParts(machine, { countDowntime: count as NonNullable<OwnParts["countDowntime"]> });
 }
 
 /** Registers the exported version of a built-in machine. No later release may raise `inheritedVersion`. */

@@ -101,7 +101,7 @@ export interface EncodedRestoration extends StateRestoration<object> {
 
 /** What only a built-in machine has; see `withOwnParts`. */
 export interface OwnParts {
-  /** See `withDowntime`. */
+  /** Tells the machine of the downtime that the cluster has proved. */
   readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
   /** Tells the machine of the further downtime that only the agreed date shows, from the feature level `since` on. */
   readonly unproved?: { readonly since: number; readonly count: (state: object, ms: number) => void };

@@ -7,7 +7,7 @@ import { parseInput } from "../../../kernel/machine/checks/input.ts";
 import { withAccount } from "../../../kernel/machine/contracts/account.ts";
 import { withReads } from "../../../kernel/machine/contracts/hints.ts";
 import { withOperations } from "../../../kernel/machine/contracts/participants.ts";
-import { builtIn, withDowntime, withOwnParts } from "../../../kernel/machine/definitions/built-in.ts";
+import { builtIn, withOwnParts } from "../../../kernel/machine/definitions/built-in.ts";
 import { command, defineMachine, query } from "../../../kernel/machine/definitions/define.ts";
 import type {
   AnyMachine,
@@ -341,7 +341,7 @@ function define(version: JobsVersion): AnyMachine {
   });
   if (version === 3) return withOwnParts(machine, { knownFault: FAULT_OF_VERSION_3 });
   if (!rules.hasIdempotencyKeys) return machine;
-  return withDowntime(machine, (tables, _, reading) => saltFrom(tables as Tables, reading));
+  return withOwnParts(machine, { countDowntime: (tables, _, reading) => saltFrom(tables as Tables, reading) });
 }
 
 function deadlineOf({
