@@ -22,9 +22,6 @@ export interface CalledMachine extends MachineVersion {
  */
 export type SessionUse = "none" | "bound" | "holds";
 
-/** A pattern for the text of a failed call, and its replacement. */
-export type Rewording = readonly [RegExp, string];
-
 export interface ClientService {
   /** The name of the service's machine. */
   readonly name: string;
@@ -43,8 +40,6 @@ export interface ClientService {
   readonly worksWhileClosing?: boolean;
   /** A sentence for `SessionExpired`, without its full stop. It is left out unless one of `Holds` had begun. */
   readonly sessionLoss?: string;
-  /** These come before the core's own. */
-  readonly rewordings?: readonly Rewording[];
   /** For errors about a typed client's arguments, by `machine.call`. */
   readonly examples?: Examples;
 }

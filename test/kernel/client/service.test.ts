@@ -14,7 +14,6 @@ const seats: ClientService = {
   isOwnCommand: (command) => command === "take",
   worksWhileClosing: true,
   sessionLoss: "Its seats are free",
-  rewordings: [[/^full$/, "no seat is left"]],
 };
 
 function start() {
@@ -62,11 +61,10 @@ for (const isHolding of [true, false])
     assert.match(unsent.error.message, `was sent${loss}. The command has not run; the next command`);
   });
 
-test("a service rewords a failure, and its machine gets no advice for authors", () => {
+test("a service's machine gets no advice for authors", () => {
   const failing = (text: string) => () =>
     outcomeOf("call", encodeReply({ type: "failed", code: "WrongMachine", text }), true, undefined, [seats]);
   const gap = (name: string) => `the cluster runs version 1 of machine "${name}", this call is of version 2: wait`;
-  assert.throws(failing("full"), /no seat is left/);
   assert.throws(failing(gap("seats")), /the cluster upgrades once every member/);
   assert.throws(failing(gap("seats2")), /client\.lowestVersion/);
 });

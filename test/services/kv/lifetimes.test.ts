@@ -132,7 +132,7 @@ test("at feature level 5, null makes a key permanent, keep is refused, and logs 
       throwsCode(
         () => outcomeOf(way, refused, true, undefined, CLIENT_SERVICES),
         "InvalidInput",
-        /keep: the value fails the "strict_object" check/,
+        /keep: the value fails the "strict_object" check.* may lack this field/,
       );
       assert.is(decodeReply(store.write(way, { key: "a", value: "new", ...more })).type, "ok");
       store.endSession("1.1");

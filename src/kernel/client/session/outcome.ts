@@ -6,10 +6,13 @@
 import { decodeReply } from "../../protocol/calls.ts";
 import type { Thrown } from "../../protocol/client-messages.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
-import type { ClientService, Rewording } from "../service.ts";
+import type { ClientService } from "../service.ts";
 
 const THREW = "the machine threw ";
 const THREW_SOMETHING = `${THREW}an error that is not a MachineError; each node logs the details`;
+
+/** A pattern for the text of a failed call, and its replacement. */
+type Rewording = readonly [RegExp, string];
 
 /**
  * The text in a reply is hashed and cannot change, so the client rewords it. Text that does not match is shown as it
@@ -22,6 +25,10 @@ const REWORDINGS: readonly Rewording[] = [
   [
     /^the reply has more than (\d+) bytes$/,
     "the reply is larger than $1 bytes; return less, such as one page at a time",
+  ],
+  [
+    /( at \S+): the schema's "strict_object" refuses it$/,
+    '$1: the value fails the "strict_object" check of the schema; the machine that the cluster runs may lack this field',
   ],
   [/: the schema's "([^"]*)" refuses it$/, ': the value fails the "$1" check of the schema'],
   [
@@ -69,11 +76,7 @@ export function withoutThrown<Failure>(error: Failure): Failure | ViewstampError
 
 function reworded(text: string, services: readonly ClientService[]): string {
   const isOfService = services.some(({ name }) => text.includes(`of machine "${name}"`));
-  const rules = [
-    ...services.flatMap(({ rewordings = [] }) => rewordings),
-    ...(isOfService ? [] : [FOR_USERS_MACHINE]),
-    ...REWORDINGS,
-  ];
+  const rules = isOfService ? REWORDINGS : [FOR_USERS_MACHINE, ...REWORDINGS];
   const rule = rules.find(([pattern]) => pattern.test(text));
   return rule === undefined ? text : text.replace(rule[0], rule[1]);
 }

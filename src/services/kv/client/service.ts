@@ -16,12 +16,6 @@ export const KV_SERVICE: ClientService = {
     if (isUsersMachine || !KV_COMMANDS.includes(command)) return undefined;
     return writesEphemeralKey(input) ? "bound" : "none";
   },
-  rewordings: [
-    [
-      /^(input of kv\.(?:put|increment) at neverEarly): the schema's "strict_object" refuses it$/,
-      "$1: this field needs the built-in kv at feature level 7; run `viewstamp status` to see what the upgrade waits for",
-    ],
-  ],
   examples: KV_EXAMPLES,
 };
 
