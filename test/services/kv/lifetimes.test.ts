@@ -148,7 +148,11 @@ test("before feature level 7, put and increment refuse neverEarly with the reaso
       const { input, version } = lowestVersion(name, { key: "a", ...fields, ttlMs: 5, neverEarly });
       return outcomeOf(name, store.runBytes(encodeCall("kv", name, input, version)), true, undefined, CLIENT_SERVICES);
     };
-    throwsCode(() => send(true), "InvalidInput", /neverEarly: .* feature level 7/);
+    throwsCode(
+      () => send(true),
+      "InvalidInput",
+      /neverEarly: .* the machine that the cluster runs may lack this field/,
+    );
     assert.is(store.read("a"), undefined);
     for (const neverEarly of [false, undefined]) send(neverEarly);
     assert.is(store.read("a")?.expiresInMs, 5);
