@@ -120,7 +120,7 @@ export class SnapshotRestoration implements CheckedRestoration {
   #counts: readonly number[] | undefined;
   #states: readonly object[] | undefined;
 
-  /** `finish` calls `restored` with the machines that the snapshot holds. */
+  /** `finish` calls `restored` with the machines that the snapshot contains. */
   constructor(machines: readonly Restorable[], build: Build, restored: (versions: readonly MachineVersion[]) => void) {
     this.#build = build;
     this.#machines = machines;

@@ -1,7 +1,7 @@
 /**
- * A moment after which no primary appends a client's commands. The dashboard uses it, so that no change is made after
- * the page has given up on it. A change may wait in a proxy, in a node or in the primary's socket, so only the primary
- * can check that.
+ * Defines a *deadline*, after which no primary appends a client's commands. The dashboard uses it, so that no change is
+ * made after the page has given up on it. A change may wait in a proxy, in a node or in the primary's socket, so only
+ * the primary can check that.
  *
  * The deadline is given on each node's own clocks, so no two clocks need to agree:
  *
@@ -10,7 +10,7 @@
  *   The node read its clocks before that arrival, so it reaches the sum within the valid time.
  * - The node that gets the change puts these sums into the hello of its client.
  * - The primary refuses a command of that connection with `BUSY` if either of its clocks has reached its sum, or if the
- *   deadline has no sum for its process run.
+ *   deadline has no sum for its process.
  * @module
  */
 import type { NodeStatus } from "./client-messages.ts";

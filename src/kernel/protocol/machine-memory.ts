@@ -60,8 +60,8 @@ export interface Callee {
 }
 
 /**
- * Walks a value in steps. The value may change between steps, which only makes the result less exact. With `seen`,
- * an object that the value holds twice counts once.
+ * Walks a value in steps. The value may change between steps, which only makes the result less exact. With `seen`, an
+ * object that the value contains twice counts once.
  * @throws {RangeError} if the value is too deep for a snapshot
  */
 export function* measureValue(root: unknown, seen?: Set<unknown>): Generator<Measured, undefined, undefined> {

@@ -1,6 +1,7 @@
 /**
- * The messages between nodes. The connection's hello identifies the sender, so no message repeats its id or
- * incarnation. Unless stated otherwise, a node sends a message only after the view that it names is durable.
+ * Defines the messages between nodes: those of Paxos, of replication, and of catching up. The connection's handshake
+ * identifies the sender, so no message repeats its id. Unless stated otherwise, a node sends a message only after the
+ * view that it names is durable.
  * @module
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";
@@ -132,7 +133,7 @@ export interface SlowQuery {
   /** `MACHINE.NAME` */
   readonly handler: string;
   readonly strikes: number;
-  /** The time of its last run. */
+  /** The time of its last execution. */
   readonly ms: number;
 }
 
@@ -142,7 +143,7 @@ export interface Locate {
   readonly vid: number;
 }
 
-/** The entries after the previous run, through `lastSeqno`, were appended in view `vid`. */
+/** The entries after the previous span, through `lastSeqno`, were appended in view `vid`. */
 export interface Run {
   readonly vid: number;
   readonly lastSeqno: number;
@@ -152,7 +153,7 @@ export interface Run {
  * Member or learner -> primary of `vid`: describes the sender's log. Views never decrease along a log, so `runs`
  * determines every viewstamp after `base`, and the primary finds the last common entry in one round trip. Nothing needs
  * to be durable, because only `invoked` is a promise. `snapshot` describes a snapshot that is being received. `able`
- * has the versions that the sender's build supports, and holds for this connection.
+ * has the versions that the sender's build supports, and is valid for this connection.
  */
 export interface Located {
   readonly type: "located";
@@ -228,7 +229,7 @@ export interface Confirmed {
 }
 
 /**
- * Primary of `vid`, which has stopped appending -> learner: asks whether the learner durably holds its log through
+ * Primary of `vid`, which has stopped appending -> learner: asks whether the learner has durably stored its log through
  * `through`.
  */
 export interface Level {

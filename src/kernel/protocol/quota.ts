@@ -1,6 +1,7 @@
 /**
- * The contract by which a service says what a command costs, when it is admitted, and what to do about a full quota
- * (docs/internals/resources.md). Only the primary asks, so execution never depends on the answers.
+ * Defines `QuotaPolicy`, by which a built-in service extends the limit on the state's memory
+ * (docs/internals/resources.md). A policy says what a command costs, whether the primary admits it, and what to do when
+ * the quota is full. Only the primary asks, before it appends a command, so execution never depends on the answers.
  * @module
  */
 import type { CallAccess, Reserve } from "./access.ts";

@@ -1,5 +1,6 @@
 /**
- * This release's version, for `viewstamp --version` and a node's status. A test compares it with package.json.
+ * States this release's version, and the oldest release from which a cluster can upgrade node by node. A test compares
+ * the version with package.json.
  * @module
  */
 export const VERSION = "0.16.0";

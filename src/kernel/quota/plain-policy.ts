@@ -1,6 +1,7 @@
 /**
- * The kernel's own quota: a command that grows the state is admitted below the quota, or within the reserve that it
- * declares. A service that needs further thresholds adds them to these rules.
+ * Implements the default rules of the quota on the state's memory. The primary admits a command that grows the state
+ * only while the state is below the quota. A command may also declare a *reserve* above the quota, so that it still
+ * works in a full cluster. A service can add further rules to these.
  * @module
  */
 import { largestMachineText, STATE_IS_FULL } from "../protocol/memory-uses.ts";

@@ -1,5 +1,6 @@
 /**
- * A machine's running count of its memory. The quota uses it instead of measuring what `snapshot` yields.
+ * Defines `Account`, with which a built-in machine counts its own memory as its state changes. The quota then uses that
+ * count, instead of measuring the state by walking it.
  * @module
  */
 import type { Gauge } from "../../protocol/gauge.ts";

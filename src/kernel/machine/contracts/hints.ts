@@ -1,6 +1,6 @@
 /**
- * Hints that a built-in command gives the primary before it is appended. Execution never consults them, so they may
- * change without a new machine version.
+ * Defines `Hints`: what a built-in command can tell the primary about itself before it is appended, such as that it is
+ * not urgent. Execution never depends on them, so they may change without a new machine version.
  * @module
  */
 

@@ -1,5 +1,6 @@
 /**
- * What the services plug into a replica, besides their machines. The system machine carries it (`system.ts`).
+ * Defines `Services`, the hooks with which the built-in services extend a node, beyond adding their machines. The
+ * kernel calls them without knowing any service, and `NO_SERVICES` has the defaults.
  * @module
  */
 import type { CallAccess } from "../../protocol/access.ts";

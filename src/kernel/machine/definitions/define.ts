@@ -1,5 +1,6 @@
 /**
- * `command`, `query` and `defineMachine`, with the run-time checks of a definition.
+ * Provides `defineMachine`, `command` and `query`, with which users define a state machine. They check the definition
+ * at once, so that a mistake fails before any node starts.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

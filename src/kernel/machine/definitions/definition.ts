@@ -1,5 +1,6 @@
 /**
- * The types of a replicated state machine. `defineMachine` creates one, and a client derives its calls from it.
+ * Defines the types of a user's state machine: its state, its commands and queries, and the `ctx` that their handlers
+ * get. `defineMachine` creates such a machine, and a client derives its typed methods from it.
  * @module
  */
 import type { NamePattern } from "../../protocol/access.ts";
@@ -63,7 +64,7 @@ export interface StepContext extends Partial<VersionContext> {
   readonly viewstamp: Viewstamp;
   /**
    * A number in [0, 1), the same on every replica. It comes from ChaCha20, with a seed that only the nodes' data and
-   * their backups hold, so no caller can predict it.
+   * their backups contain, so no caller can predict it.
    */
   random(): number;
   /**
@@ -114,7 +115,7 @@ export interface JobAdder<Queues extends object = any> {
    * If more remain, leave the deadline as it is, and the cluster calls `tick` again at once.
    * @throws {MachineError} in a command: `TooManyJobs` if the command's jobs are too many or too large; `QueueFull` if
    * the queue was at its `maxWaiting` when the command began; `BacklogFull` if the command has `grows: false` and the
-   * machine's queues hold too many unfinished jobs
+   * machine's queues have too many unfinished jobs
    */
   addJob<Queue extends keyof Queues & string>(
     queue: Queue,
@@ -158,8 +159,8 @@ export interface QueryContext extends Partial<VersionContext> {
   /**
    * The caller's subject, as in `CommandContext`. It is `undefined` in `gauges`.
    *
-   * Users share the runs of a live query until it reads this field, and `{ ...ctx }` reads it. To extend the context
-   * without that, set a field on `ctx` itself.
+   * Users share the executions of a live query until it reads this field, and `{ ...ctx }` reads it. To extend the
+   * context without that, set a field on `ctx` itself.
    */
   readonly subject?: string | undefined;
   /**
@@ -369,8 +370,8 @@ export interface MachineParts<State, Notice, Previous> {
    * state without tables fails, although a field that is not enumerable or has a symbol key may just be left out of a
    * new object.
    *
-   * A state without tables may hold one object in several places, and keeps that shape across a restart. Its handlers
-   * get proxies of its objects, arrays, maps and sets, and copies of its dates and bytes. `structuredClone`,
+   * A state without tables may refer to one object from several places, and keeps that shape across a restart. Its
+   * handlers get proxies of its objects, arrays, maps and sets, and copies of its dates and bytes. `structuredClone`,
    * `JSON.stringify` and `console.log` accept the proxies, which differ from the originals in these ways:
    *
    * - An object that a command stores is copied when the command ends. Changing that object later does not change the
@@ -473,12 +474,12 @@ export interface MachineParts<State, Notice, Previous> {
    * at once, so a generator sees the state before it changes. Nodes also call this function to measure the state
    * against the quota, so several iterators may be open at once.
    *
-   * The default encodes the whole state in one step and blocks the replica meanwhile. On a slow machine that took 20
-   * to 50 ms per MB of small values, and twice as long to restore. It suits states up to about 1 MB.
+   * The default encodes the whole state in one step and blocks the replica meanwhile. On a slow machine that took 20 to
+   * 50 ms per MB of small values, and twice as long to restore. It suits states up to about 1 MB.
    *
-   * The state of a machine with this function may hold anything. A failed command is undone only if the state is a
-   * `VersionedMap`, or a plain object of such maps, beside which it may have fields with any primitive. In
-   * any other state, a command must finish its checks before it changes anything, and a query must change nothing.
+   * The state of a machine with this function may contain anything. A failed command is undone only if the state is a
+   * `VersionedMap`, or a plain object of such maps, beside which it may have fields with any primitive. In any other
+   * state, a command must finish its checks before it changes anything, and a query must change nothing.
    *
    * If this function throws or yields a value that cannot be encoded, the replicas keep running and their logs keep
    * growing. `status` reports that.

@@ -1,5 +1,7 @@
 /**
- * Finds the edits of `init` after which handlers would give wrong results on a stored state, instead of failing.
+ * Detects that a machine's `init` was edited so that it no longer fits the stored state, for example by a new field or
+ * a renamed table. Handlers would then give wrong results instead of failing, so the node refuses to start, and says
+ * what to do.
  * @module
  */
 import { ORIGIN } from "../../protocol/view.ts";
@@ -9,7 +11,10 @@ import { tableNames } from "../tables/table-state.ts";
 import type { MachineInstance } from "./instance.ts";
 import { missingFields, nestedMisfit } from "./new-fields.ts";
 
-/** The edit, and the way on. A machine with its own `snapshot` decides in `restore` what its state has. */
+/**
+ * Describes the edit and its remedy; `undefined` if the state fits. A machine with its own `snapshot` decides in
+ * `restore` what its state has.
+ */
 export function misfitOf(machine: MachineInstance): string | undefined {
   const { name, parts, chain, isUsers, rules } = machine;
   if (!isUsers || parts.snapshot !== undefined) return undefined;

@@ -1,6 +1,8 @@
 /**
- * The fields that an edit has added to `init`. The switch stores them. Until then a handler borrows them, so that it
- * never computes with `undefined`, while the state stays equal to that of the old code unless the handler changes one.
+ * Supplies the fields that a new version has added to `init`, while its code still runs on the old version's state
+ * during a rolling deploy. A handler *borrows* their initial values, so that it never computes with `undefined`. A
+ * field is stored only if the handler changes it, or at the upgrade, so the state otherwise stays equal to that of the
+ * old nodes.
  * @module
  */
 import { encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";
@@ -43,7 +45,7 @@ export interface NewFields {
   copy(): Fields;
 }
 
-/** The new fields of one run of a handler. */
+/** The new fields of one execution of a handler. */
 export class BorrowedFields {
   /** The state for the handler. */
   readonly state: object;

@@ -1,8 +1,8 @@
 /**
- * Stops a query from unseating one node after another (docs/internals/resources.md#slow-handlers). A node gives a
- * query a strike if it timed a long run and then lost its role, and tells its peers. Another long run on any node is
- * the second strike, and the query is then refused. One would not do, because a process can be paused in the middle of
- * any query.
+ * Stops a query that blocks the event loop from taking down one primary after another as its client retries it
+ * (docs/internals/resources.md#slow-handlers). If a node executes a query for long and then loses its role, it gives
+ * the query a *strike* and tells its peers. A second long execution, on any node, gets the query refused. One strike is
+ * not proof, because a process can be paused in the middle of any query.
  * @module
  */
 import { timeout } from "../../config/timeouts.ts";
@@ -34,8 +34,8 @@ const MAX_STRIKES = 2;
  */
 const MAX_SLOW_INPUTS = 3;
 /**
- * Only a run can show that other inputs are fast. So that refusal ends after as long as the slow runs took together,
- * times this factor for each further slow input.
+ * Only an execution can show that other inputs are fast. So that refusal ends after as long as the slow executions took
+ * together, times this factor for each further slow input.
  */
 const REFUSAL_GROWTH = 8;
 const MAX_SUSPECTS = 1024;
@@ -178,7 +178,7 @@ export class SlowQueries {
   }
 }
 
-/** Names a query with its input. For a run that has read its caller's subject, that is a part of the input. */
+/** Names a query with its input. For an execution that has read its caller's subject, that is a part of the input. */
 function keyOf(body: Uint8Array, caller: Pick<Asker, "subject"> | undefined): string {
   const key = fingerprintOf(body);
   return caller === undefined ? key : fingerprintOf(encodeValue([key, caller.subject]));

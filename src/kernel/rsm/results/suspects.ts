@@ -1,8 +1,9 @@
 /**
- * Names the log entry at which a replica has diverged.
+ * Finds the log entry at which a replica first computed another result than the primary, so that the error can name the
+ * handler at fault.
  *
- * Hashes are compared only once per heartbeat. So a replica that has diverged asks the primary for its hashes since the
- * last match, and the first index at which they differ is the entry at fault.
+ * Replicas compare the hashes of their results only once per heartbeat. So after a mismatch, the replica asks the
+ * primary for its hash at each index since the last match, and looks for the first that differs.
  * @module
  */
 
