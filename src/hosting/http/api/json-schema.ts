@@ -2,19 +2,10 @@
  * Describes the valibot schemas of commands and routes for OpenAPI 3.0. Checks that span several fields are left out.
  * @module
  */
+import { type JsonSchema, toJsonSchema } from "@valibot/to-json-schema";
+import type { GenericSchema } from "valibot";
 
 export type Json = Readonly<Record<string, unknown>>;
-
-/** What valibot's schemas say about themselves. Each field exists only for some types. */
-interface Inspected {
-  readonly type: string;
-  readonly default?: unknown;
-  readonly wrapped: Inspected;
-  readonly item: Inspected;
-  readonly entries: Readonly<Record<string, Inspected>>;
-  readonly options: readonly string[];
-  readonly pipe?: readonly { readonly type: string; readonly requirement?: number }[];
-}
 
 export const ANY_VALUE: Json = {
   description:
@@ -23,46 +14,24 @@ export const ANY_VALUE: Json = {
 
 /** `hidden` names the fields that only this package's clients set. */
 export function jsonSchemaOf(schema: unknown, hidden: readonly string[] = []): Json {
-  const { type, wrapped, item, entries, options, pipe } = schema as Inspected;
-  const bound = (name: string): number | undefined => pipe?.find((check) => check.type === name)?.requirement;
-  switch (type) {
-    case "optional":
-      return { ...jsonSchemaOf(wrapped), default: (schema as Inspected).default };
-    case "nullish":
-      return { ...jsonSchemaOf(wrapped), nullable: true };
-    case "unknown":
-      return ANY_VALUE;
-    case "boolean":
-      return { type };
-    case "picklist":
-      return { type: "string", enum: options };
-    case "string":
-      return { type, minLength: bound("min_length"), maxLength: bound("max_length") };
-    case "array":
-      return { type, items: jsonSchemaOf(item), minItems: bound("min_length"), maxItems: bound("max_length") };
-    case "number": {
-      const [minimum, maximum] = [bound("min_value"), bound("max_value")];
-      if (maximum === 1) return { type, minimum, maximum };
-      // Released documents give durations and dates as integers, and no format for signed ones. Generated clients'
-      // types follow from that.
-      return {
-        type: "integer",
-        format: (minimum ?? 0) < 0 ? undefined : "int64",
-        minimum,
-        maximum,
-      };
-    }
-    case "strict_object": {
-      const fields = Object.entries(entries).filter(([name]) => !hidden.includes(name));
-      // Generated clients may take required fields by position, and released documents begin with the queue.
-      fields.sort(([a], [b]) => Number(b === "queue") - Number(a === "queue"));
-      const required = fields
-        .filter(([, field]) => !["optional", "nullish"].includes(field.type))
-        .map(([name]) => name);
-      const properties = Object.fromEntries(fields.map(([name, field]) => [name, jsonSchemaOf(field)]));
-      return { type: "object", ...(required.length > 0 && { required }), properties };
-    }
-    default:
-      throw new Error(`OpenAPI has no description of the schema "${type}"`);
-  }
+  // The only patterns are those of cursors, whose form is private.
+  const ignoreActions = ["check", "excludes", "regex", "safe_integer"];
+  return asReleased(toJsonSchema(schema as GenericSchema, { target: "openapi-3.0", ignoreActions }), hidden);
+}
+
+/** The types and parameters of generated clients follow from the released documents. */
+function asReleased(schema: JsonSchema, hidden: readonly string[] = []): Json {
+  const { type, items, properties, required, additionalProperties: _, ...others } = schema;
+  if (type === undefined) return ANY_VALUE;
+  if (type === "array") return { ...schema, items: asReleased(items as JsonSchema) };
+  // Durations and dates are integers there, and signed ones have no format.
+  if ((type === "number" || type === "integer") && schema.maximum !== 1)
+    return { ...schema, type: "integer", ...((schema.minimum ?? 0) >= 0 && { format: "int64" }) };
+  if (properties === undefined) return { ...schema };
+  // A generated client may take required fields by position, and there the queue comes first.
+  const names = Object.keys(properties).filter((name) => !hidden.includes(name));
+  names.sort((a, b) => Number(b === "queue") - Number(a === "queue"));
+  const needed = names.filter((name) => required?.includes(name));
+  const fields = names.map((name) => [name, asReleased(properties[name] as JsonSchema)]);
+  return { type, ...others, ...(needed.length > 0 && { required: needed }), properties: Object.fromEntries(fields) };
 }

@@ -14,7 +14,6 @@ import { stealGrants } from "../../../services/locks/client/steal.ts";
 import { MAX_NAME_LENGTH, MAX_OWNER_LENGTH } from "../../../services/locks/machine/messages.ts";
 import { HttpError, invalidInput } from "../errors.ts";
 import { type ApiCaller, cancelledError } from "./caller.ts";
-import { type Json, jsonSchemaOf } from "./json-schema.ts";
 import { inputOf, nameOf, parametersOf } from "./request.ts";
 
 export const DEFAULT_TTL_MS = 10_000;
@@ -38,7 +37,8 @@ const optionsSchema = v.strictObject(
   "is not valid: the body is a JSON object with ttlMs, waitMs, mode, owner or steal",
 );
 
-export const LOCK_OPTIONS: Json = jsonSchemaOf(optionsSchema)["properties"] as Json;
+/** For the OpenAPI document. */
+export const LOCK_OPTIONS: v.GenericSchema = optionsSchema;
 
 const leaseSchema = v.strictObject(
   { ttlMs: v.optional(wholeMs) },

@@ -142,7 +142,7 @@ function keyPaths(): Json {
 }
 
 function lockPaths(): Json {
-  const options = withNotes(LOCK_OPTIONS, {
+  const options = withNotes(jsonSchemaOf(LOCK_OPTIONS)["properties"] as Json, {
     ttlMs: {
       minimum: 0,
       default: DEFAULT_TTL_MS,
