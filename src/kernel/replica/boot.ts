@@ -49,8 +49,8 @@ export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<B
   if (refusal !== undefined) throw refusal;
   const identity = stored.identity ?? (yield* createIdentity(setup, stored));
   const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
-  const held = refuseHold(setup.options, stored, upgrades, machine);
-  if (held !== undefined) throw held;
+  const holdError = refuseHold(setup.options, stored, upgrades, machine);
+  if (holdError !== undefined) throw holdError;
   const misfit = stored.snapshot && machine.misfit();
   if (misfit !== undefined) throw new ViewstampError("WrongMachine", `${misfit}. No data was changed`);
   if (history !== undefined) machine.history?.recall(history);

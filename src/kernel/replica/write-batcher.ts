@@ -8,7 +8,7 @@ import type { Environment } from "../protocol/environment.ts";
 import type { Storage, StorageRecord } from "../protocol/storage.ts";
 import type { Sink } from "./net/outbox.ts";
 
-interface Held {
+interface Waiting {
   readonly after: number;
   readonly sink: Sink<unknown>;
   readonly message: unknown;
@@ -33,7 +33,7 @@ export interface WriteBatcherOptions {
  * The most messages that may wait for the disk. A working disk never delays nearly this many, so the limit only bounds
  * memory while a disk hangs.
  */
-const MAX_HELD = 100_000;
+const MAX_WAITING = 100_000;
 
 export class WriteBatcher {
   readonly #options: WriteBatcherOptions;
@@ -44,7 +44,7 @@ export class WriteBatcher {
    * Messages that wait for a write, in order. A message also waits behind earlier ones, which keeps each receiver's
    * order.
    */
-  #held: Held[] = [];
+  #waiting: Waiting[] = [];
 
   constructor(options: WriteBatcherOptions) {
     this.#options = options;
@@ -57,7 +57,7 @@ export class WriteBatcher {
 
   /** Hands the records of this event-loop iteration to the storage. */
   flush(): void {
-    if (this.#held.length > MAX_HELD) this.#dropHeld();
+    if (this.#waiting.length > MAX_WAITING) this.#dropWaiting();
     if (this.#records.length === 0) return;
     const records = this.#records;
     const through = this.#written;
@@ -75,24 +75,24 @@ export class WriteBatcher {
   /** Gives the message to the sink once all writes through `after` are durable; at once if they are. */
   send<M>(sink: Sink<M>, message: M, after: number): void {
     if (after <= this.#durable) sink.push(message);
-    else this.#held.push({ after, sink, message });
+    else this.#waiting.push({ after, sink, message });
   }
 
-  #dropHeld(): void {
-    const reason = `the disk does not finish a write, and ${this.#held.length} messages wait for it: check the disk`;
-    for (const sink of new Set(this.#held.map((one) => one.sink))) sink.cutOff?.(reason);
-    this.#held = this.#held.filter(({ sink }) => sink.isClosed !== true);
+  #dropWaiting(): void {
+    const reason = `the disk does not finish a write, and ${this.#waiting.length} messages wait for it: check the disk`;
+    for (const sink of new Set(this.#waiting.map((one) => one.sink))) sink.cutOff?.(reason);
+    this.#waiting = this.#waiting.filter(({ sink }) => sink.isClosed !== true);
   }
 
   #completed(through: number): void {
     this.#durable = through;
-    const held = this.#held;
+    const waiting = this.#waiting;
     let released = 0;
-    for (let next = held[0]; next !== undefined && next.after <= through; next = held[released]) {
+    for (let next = waiting[0]; next !== undefined && next.after <= through; next = waiting[released]) {
       next.sink.push(next.message);
       released++;
     }
-    if (released > 0) this.#held = held.slice(released);
+    if (released > 0) this.#waiting = waiting.slice(released);
     this.#options.durable(through);
   }
 }

@@ -21,10 +21,10 @@ const NO_METADATA: Metadata = {
   snapshot: undefined,
 };
 
-/** A segment that is no longer written. Its entries through `holdsThrough` are still in the log. */
+/** A segment that is no longer written. Its entries through `neededThrough` are still in the log. */
 interface ClosedSegment {
   readonly number: number;
-  readonly holdsThrough: number;
+  readonly neededThrough: number;
 }
 
 /**
@@ -131,21 +131,21 @@ export class StoredState {
 
   /** Called when later records go to a newer segment. */
   closeSegment(number: number): void {
-    this.#closed = [...this.#closed, { number, holdsThrough: this.#shape.end.seqno }];
+    this.#closed = [...this.#closed, { number, neededThrough: this.#shape.end.seqno }];
   }
 
   /** The oldest closed segments that contain no needed entry. */
   get obsoleteSegments(): readonly number[] {
-    const first = this.#closed.findIndex(({ holdsThrough }) => holdsThrough > this.#shape.base.seqno);
+    const first = this.#closed.findIndex(({ neededThrough }) => neededThrough > this.#shape.base.seqno);
     const obsolete = first < 0 ? this.#closed : this.#closed.slice(0, first);
     return obsolete.map(({ number }) => number);
   }
 
   /** Returns the index of its last entry. */
   forgetSegment(number: number): number {
-    const holdsThrough = this.#closed.find((one) => one.number === number)?.holdsThrough ?? 0;
+    const neededThrough = this.#closed.find((one) => one.number === number)?.neededThrough ?? 0;
     this.#closed = this.#closed.filter((one) => one.number !== number);
-    return holdsThrough;
+    return neededThrough;
   }
 
   /** The result shares its list of entries with this object, because the list may be long. */
@@ -196,23 +196,23 @@ export class StoredState {
 
   #truncate(seqno: number): void {
     this.#shape.truncate(seqno);
-    this.#holdOnly(seqno);
+    this.#needOnly(seqno);
     if (seqno < this.#floor) this.#floor = seqno;
     if (this.#entries !== undefined) this.#entries.length = Math.min(this.#entries.length, seqno - this.#floor);
   }
 
   #rebase(at: Viewstamp): void {
     const contained = this.#shape.rebase(at);
-    if (!contained) this.#holdOnly(0);
+    if (!contained) this.#needOnly(0);
     if (contained) this.#entries?.splice(0, Math.max(0, at.seqno - this.#floor));
     else this.#entries?.splice(0);
     this.#floor = contained ? Math.max(this.#floor, at.seqno) : at.seqno;
   }
 
-  #holdOnly(seqno: number): void {
-    this.#closed = this.#closed.map(({ number, holdsThrough }) => ({
+  #needOnly(seqno: number): void {
+    this.#closed = this.#closed.map(({ number, neededThrough }) => ({
       number,
-      holdsThrough: Math.min(holdsThrough, seqno),
+      neededThrough: Math.min(neededThrough, seqno),
     }));
   }
 }

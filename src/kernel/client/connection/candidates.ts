@@ -13,7 +13,7 @@ export type Candidate = { readonly link: ClientLink } & (
   /** A probe that stays open while other addresses are dialed. The first to answer counts. */
   | { readonly purpose: "slow"; readonly since: number }
   /** A probe that has answered with `info`, and waits while the other addresses are asked for their clusters. */
-  | { readonly purpose: "held"; info: ClusterInfo }
+  | { readonly purpose: "answered"; info: ClusterInfo }
   /**
    * Listens at another node for a view that replaces the primary of `info`. If the link ends, the next of `urls` is
    * dialed.

@@ -10,10 +10,10 @@ const RELAY_REDIAL_MS = 250;
 /** The maximum number of dials to one address that the transport has not completed, as during a slow DNS look-up. */
 const MAX_DIALING = 2;
 /**
- * A dial that is left open counts toward that maximum until it has been slow for this long, when any other would have
+ * A long dial counts toward that maximum until it has been slow for this long, when any other would have
  * timed out.
  */
-const KEPT_COUNTS_MS = 1500;
+const LONG_COUNTS_MS = 1500;
 
 /**
  * How the client last reached a primary. `direct`: at the address that the primary advertises. `relayed`: through
@@ -55,7 +55,7 @@ interface SlowDial {
   readonly since: number;
   readonly isDialing: boolean;
   /** It outlasts the usual limits, to keep its place in a listen queue. */
-  readonly isKept: boolean;
+  readonly isLong: boolean;
 }
 
 /** The node that the client is connected to. */
@@ -144,6 +144,6 @@ function isSlow({ slowDials, now }: DialState, url: string): boolean {
 
 /** A second dial helps at a load balancer. At a node's own address it only lengthens the queue. */
 function isCrowded({ slowDials, now, route }: DialState, url: string): boolean {
-  const counts = (dial: SlowDial): boolean => dial.isDialing && !(dial.isKept && now - dial.since >= KEPT_COUNTS_MS);
+  const counts = (dial: SlowDial): boolean => dial.isDialing && !(dial.isLong && now - dial.since >= LONG_COUNTS_MS);
   return slowDials.filter((dial) => dial.url === url && counts(dial)).length >= (route === "direct" ? 1 : MAX_DIALING);
 }

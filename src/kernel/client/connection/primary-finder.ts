@@ -65,7 +65,7 @@ const HELLO_MS = 4000;
  * The limit for one dial to each address. After a failover it may be queued behind all other clients, and a new dial
  * would start at the back. Further dials keep their short limits, in case that one was lost.
  */
-const KEPT_DIAL_MS = 30_000;
+const LONG_DIAL_MS = 30_000;
 /** If a probe has no answer after this long, another address is dialed as well. */
 const SLOW_PROBE_MS = 500;
 /** The wait before the next dial after every address has refused this client. */
@@ -255,7 +255,7 @@ export class PrimaryFinder implements LinkOwner {
         return this.#moveIfDrained();
       case "ready":
         return;
-      case "held":
+      case "answered":
         candidate.info = message;
         return;
       default:
@@ -336,7 +336,7 @@ export class PrimaryFinder implements LinkOwner {
     this.#timer.cancel();
     this.#candidates.drop("probe", reason);
     this.#candidates.drop("slow", reason);
-    this.#candidates.drop("held", reason);
+    this.#candidates.drop("answered", reason);
     this.#cluster.close();
   }
 
@@ -352,8 +352,8 @@ export class PrimaryFinder implements LinkOwner {
       return this.#search();
     }
     if (this.#current?.standing === "busy") this.#timer.busyProbes++;
-    const hasKept = this.#candidates.all("slow").some(({ link }) => link.url === url && link.dialTimeoutMs);
-    const link = this.#connect(url, relay, hasKept ? undefined : KEPT_DIAL_MS);
+    const hasLongDial = this.#candidates.all("slow").some(({ link }) => link.url === url && link.dialTimeoutMs);
+    const link = this.#connect(url, relay, hasLongDial ? undefined : LONG_DIAL_MS);
     const timer = ioTimer(environment, SLOW_PROBE_MS, () => this.#onSlowProbe(link));
     this.#candidates.set({ link, purpose: "probe", timer });
   }
@@ -379,7 +379,7 @@ export class PrimaryFinder implements LinkOwner {
         url: link.url,
         since,
         isDialing: link.dialing !== undefined,
-        isKept: link.dialTimeoutMs !== undefined,
+        isLong: link.dialTimeoutMs !== undefined,
       })),
       hasDialFailed: this.#timer.failedDials > 0,
       history: this.#history,
@@ -495,11 +495,11 @@ export class PrimaryFinder implements LinkOwner {
     if (link === this.link || this.#cluster.isSurveying)
       return this.#end(link, { kind: "closed", reason: "its cluster has to be checked", rejection: undefined });
     link.settled();
-    this.#candidates.set({ link, purpose: "held", info });
+    this.#candidates.set({ link, purpose: "answered", info });
     this.#cluster.survey(link, info, { transport, environment, credential: authentication.credential }, (refusal) => {
-      const held = this.#candidates.get(link);
-      if (held?.purpose !== "held") return this.#search();
-      if (refusal === undefined) return this.#onInfo(link, held.info);
+      const answered = this.#candidates.get(link);
+      if (answered?.purpose !== "answered") return this.#search();
+      if (refusal === undefined) return this.#onInfo(link, answered.info);
       this.#end(link, refusal);
       if (refusal.isFinal) this.#refusedEverywhere(refusal.rejection as ViewstampError);
     });
@@ -580,9 +580,9 @@ export class PrimaryFinder implements LinkOwner {
     } else if (this.isAtPrimary && canonicalUrl(link.url) === canonicalUrl(info.primaryUrl)) this.#route = "direct";
     if (former !== undefined) {
       this.#former = former;
-      const isKept = this.#owner.retire(former);
+      const isRetired = this.#owner.retire(former);
       this.#owner.connectionLost();
-      if (!isKept) former.drop("moving to another node");
+      if (!isRetired) former.drop("moving to another node");
     }
     this.#owner.connectionGained();
   }

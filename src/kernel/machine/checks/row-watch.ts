@@ -19,7 +19,7 @@ import { behindTraps, RowTraps, type TrapListener, trapsOf } from "./row-traps.t
  * The first copies are ordinary objects, which are retained and compared at the end. Later ones have traps. These
  * limits decide what a command does, so they are part of the feature level.
  */
-const HELD_BYTES = 2 << 20;
+const RETAINED_BYTES = 2 << 20;
 const COPY_BYTES = 64;
 /** A touched copy is compared and released once the handler has touched at least this many bytes of further rows. */
 const TOUCHED_BYTES = 1 << 20;
@@ -206,10 +206,10 @@ class StoredObjects {
 
 export class RowWatch implements RowObserver {
   readonly #tables: Map<object, TableUse> = new Map();
-  readonly #held: Map<object, Copy> = new Map();
-  #heldBytes = 0;
+  readonly #retained: Map<object, Copy> = new Map();
+  #retainedBytes = 0;
   /** The copy that was read last, unless it has traps. */
-  #newestHeld: Copy | undefined;
+  #newestRetained: Copy | undefined;
   readonly #touched: TouchedCopies = new TouchedCopies();
   readonly #storedObjects: StoredObjects = new StoredObjects();
   #time = 0;
@@ -220,20 +220,20 @@ export class RowWatch implements RowObserver {
 
   /** Whether further copies have traps, which `structuredClone` refuses. */
   get hasTraps(): boolean {
-    return this.#heldBytes >= HELD_BYTES;
+    return this.#retainedBytes >= RETAINED_BYTES;
   }
 
   read(table: object, key: Key, decoded: unknown, stored: Packed | undefined): unknown {
     const use = this.#useOf(table);
-    const readKey = keptKey(key);
+    const readKey = storableKey(key);
     (use.readKeys ??= new ReadKeys()).add(readKey);
     if (!isObject(decoded)) return decoded;
     const copy = new Copy(this.#touched, use, readKey, decoded, stored!, ++this.#time);
     copy.decoded = decoded;
-    this.#newestHeld = this.hasTraps ? undefined : copy;
-    if (this.#newestHeld !== undefined) {
-      this.#held.set(decoded, copy);
-      this.#heldBytes += COPY_BYTES + copy.stored.length;
+    this.#newestRetained = this.hasTraps ? undefined : copy;
+    if (this.#newestRetained !== undefined) {
+      this.#retained.set(decoded, copy);
+      this.#retainedBytes += COPY_BYTES + copy.stored.length;
       return decoded;
     }
     if (this.#touched.isFull) this.#touched.releaseOlder(this.#isLost);
@@ -256,16 +256,16 @@ export class RowWatch implements RowObserver {
     const id = idOf(key);
     use.writtenAt.set(id, at);
     use.unstored?.delete(id);
-    if (this.#heldBytes >= HELD_BYTES / 16) this.#releaseIfSettled();
+    if (this.#retainedBytes >= RETAINED_BYTES / 16) this.#releaseIfSettled();
   }
 
   /** A loop that replaces each row that it reads thus never pays for traps. */
   #releaseIfSettled(): void {
-    const copy = this.#newestHeld;
+    const copy = this.#newestRetained;
     if (copy === undefined || copy.wasStored || !copy.isSettled) return;
-    this.#newestHeld = undefined;
-    this.#held.delete(copy.row);
-    this.#heldBytes -= COPY_BYTES + copy.stored.length;
+    this.#newestRetained = undefined;
+    this.#retained.delete(copy.row);
+    this.#retainedBytes -= COPY_BYTES + copy.stored.length;
   }
 
   #watchStored(table: TableUse, key: Key, row: object, stored: Packed, at: number): void {
@@ -281,7 +281,7 @@ export class RowWatch implements RowObserver {
     const isWatched = copy?.table === table && copy.key === key && copy.traps?.hasForeignParts !== true;
     // A row under a key that was not read, such as an entry of a history, may share objects that go on changing.
     if (isWatched || table.readKeys?.has(key) !== true) return this.#storedObjects.delete(row);
-    const written = new Copy(this.#touched, table, keptKey(key), row, stored, at);
+    const written = new Copy(this.#touched, table, storableKey(key), row, stored, at);
     written.wasStored = true;
     this.#storedObjects.add(written);
   }
@@ -297,7 +297,7 @@ export class RowWatch implements RowObserver {
   /** @throws {TypeError} if a table of this state has lost a change */
   check(state: object): void {
     const countIfLost = (copy: Copy): void => void (this.#isLost(copy) && copy.count());
-    this.#held.forEach(countIfLost);
+    this.#retained.forEach(countIfLost);
     this.#storedObjects.forEach(countIfLost);
     this.#touched.releaseAll(this.#isLost);
     for (const [table, { unstored }] of this.#tables) if (unstored?.size) refuseLoss(state, table);
@@ -310,7 +310,7 @@ export class RowWatch implements RowObserver {
   }
 
   #copyOf(row: object): Copy | undefined {
-    const copy = this.#held.get(row) ?? (this.hasTraps ? trapsOf<Copy>(row)?.listener : undefined);
+    const copy = this.#retained.get(row) ?? (this.hasTraps ? trapsOf<Copy>(row)?.listener : undefined);
     return copy?.row === row ? copy : undefined;
   }
 
@@ -326,12 +326,12 @@ export class RowWatch implements RowObserver {
 
   #findStoredParts(): Map<object, number> {
     const parts = new Map<object, number>();
-    for (const { row, wasStored, at } of this.#held.values()) if (wasStored) addParts(parts, row, at);
+    for (const { row, wasStored, at } of this.#retained.values()) if (wasStored) addParts(parts, row, at);
     return parts;
   }
 }
 
 /** The handler may go on changing an array. */
-function keptKey(key: Key): Key {
+function storableKey(key: Key): Key {
   return typeof key === "object" ? key.slice() : key;
 }

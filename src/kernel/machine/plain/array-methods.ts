@@ -141,8 +141,8 @@ function selecting(name: "filter" | "find" | "findLast", via: "forEach" | "find"
   const method: Method = (array, [callback, self]) => {
     const accepts = callbackOf(name, callback);
     const accepted: unknown[] = [];
-    const each: Visit = (held, index) => {
-      const item = array.show(held, index);
+    const each: Visit = (raw, index) => {
+      const item = array.show(raw, index);
       return accepts.call(self, item, index, array.shown) && accepted.push(item);
     };
     loop(array, via, each);
@@ -156,8 +156,8 @@ const NO_SUM = /* @__PURE__ */ Symbol();
 function reducing(name: "reduce" | "reduceRight"): [string, Method] {
   const method: Method = (array, given) => {
     const add = callbackOf(name, given[0]);
-    const each = (sum: unknown, held: unknown, index: number): unknown => {
-      const item = array.show(held, index);
+    const each = (sum: unknown, raw: unknown, index: number): unknown => {
+      const item = array.show(raw, index);
       return sum === NO_SUM ? item : add(sum, item, index, array.shown);
     };
     const { base } = array;

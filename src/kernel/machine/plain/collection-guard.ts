@@ -10,7 +10,7 @@
  */
 import { isObject } from "./data.ts";
 import { Entries, MAPS, prepareEntries, SETS, type Storage } from "./entries.ts";
-import { type Collection, heldAt, newFacade } from "./facade.ts";
+import { type Collection, newFacade, rawValueAt } from "./facade.ts";
 import { Guard, stored, unwrap } from "./guard.ts";
 
 /** A deleted entry returns to the end of a mirror. Up to this size, an undo restores the order too. */
@@ -134,7 +134,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
 
   /** The twin of bytes is their base, which lacks the handler's changes until the commit. */
   override showsCopy(bytes: Guard, key: unknown): void {
-    if (!this.#isMirrored || !this.isMap || heldAt(this, key) !== bytes) return;
+    if (!this.#isMirrored || !this.isMap || rawValueAt(this, key) !== bytes) return;
     (this.openDraft().copiedKeys ??= new Set()).add(key);
     this.putInFacade(twinOfKey(key), bytes.shown);
   }

@@ -50,7 +50,7 @@ function copyOf(facade: object): Collection {
   return own(facade).isMap ? new Map(facade as Map<unknown, unknown>) : new Set(facade as Set<unknown>);
 }
 
-export function heldAt({ base, draft }: Contents, key: unknown): unknown {
+export function rawValueAt({ base, draft }: Contents, key: unknown): unknown {
   return (draft?.changes ?? (base as Map<unknown, unknown>)).get(key);
 }
 
@@ -95,7 +95,7 @@ class Cursor extends BaseIterator {
       const next = this.#keys?.next();
       done = next?.done !== false;
       key = next?.value;
-      if (this.#isMap && this.#part !== "keys") value = heldAt(guard, key);
+      if (this.#isMap && this.#part !== "keys") value = rawValueAt(guard, key);
     }
     return { done, value: done ? undefined : this.shown(key, value) };
   }
@@ -177,7 +177,7 @@ const MAP_MEMBERS = /* @__PURE__ */ membersOf(Map.prototype, {
   get(this: object, key: unknown): unknown {
     const guard = own(this);
     const ownKey = unwrap(key);
-    return guard.show(heldAt(guard, ownKey), ownKey);
+    return guard.show(rawValueAt(guard, ownKey), ownKey);
   },
   getOrInsert(this: Map<unknown, unknown>, key: unknown, value: unknown): unknown {
     return (this.has(key) ? this : this.set(key, value)).get(key);

@@ -12,7 +12,7 @@ import { occasionOf, runReadingHook } from "./steps.ts";
 
 export type DeadlineHook = "deadline" | "calendarDeadline";
 
-interface Kept {
+interface Cached {
   readonly parts: Parts;
   readonly rules: HandlerRules;
   readonly result: unknown;
@@ -20,7 +20,7 @@ interface Kept {
 
 export class DeadlineCache {
   readonly #machine: MachineInstance;
-  readonly #kept: Map<DeadlineHook, Kept> = new Map();
+  readonly #cached: Map<DeadlineHook, Cached> = new Map();
   /** A table reports to one index only, so the live queries of a primary share this one. */
   #reads: TableReadIndex<unknown> | undefined;
 
@@ -49,13 +49,13 @@ export class DeadlineCache {
     // Under older rules, a library could read the clock unnoticed.
     if (machine.tables === undefined || !rules.reachesLibraries) return runReadingHook(machine, call, context);
     const reads = this.#reads?.isClosed === false ? this.#reads : this.openReadIndex();
-    const kept = this.#kept.get(hook);
-    if (reads.isCurrent(hook) && kept?.parts === parts && kept.rules === rules) return kept.result;
-    this.#kept.delete(hook);
+    const cached = this.#cached.get(hook);
+    if (reads.isCurrent(hook) && cached?.parts === parts && cached.rules === rules) return cached.result;
+    this.#cached.delete(hook);
     let isPure = true;
     const occasion = { ...(context && occasionOf(machine, context)), onImpure: () => void (isPure = false) };
     const result = reads.recordHook(hook, () => runReadingHook(machine, call, occasion));
-    if (isPure && reads.hasTables && Object(result) !== result) this.#kept.set(hook, { parts, rules, result });
+    if (isPure && reads.hasTables && Object(result) !== result) this.#cached.set(hook, { parts, rules, result });
     return result;
   }
 }

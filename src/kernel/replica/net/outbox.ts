@@ -22,9 +22,9 @@ export interface Sink<M> {
 }
 
 /** The most messages that wait in one outbox while the node may not answer. */
-const MAX_HELD = 20_000;
+const MAX_WAITING = 20_000;
 
-type Waiting = Pick<Outbox<unknown>, "flush" | "hold" | "isClosed">;
+type Waiting = Pick<Outbox<unknown>, "flush" | "postpone" | "isClosed">;
 
 /** The outboxes that must be flushed at the end of this event-loop iteration. */
 export class Outgoing {
@@ -47,7 +47,7 @@ export class Outgoing {
     if (this.#waiting.length === 0) return;
     // Asked after the messages were computed, so they date from a time at which this process owned the data.
     if (this.#storage.mayAnswer?.(this.#scheduleFlush) === false) {
-      for (const outbox of this.#waiting) outbox.hold(this.#maxQueuedBytes);
+      for (const outbox of this.#waiting) outbox.postpone(this.#maxQueuedBytes);
       this.#waiting = this.#waiting.filter(({ isClosed }) => !isClosed);
       return;
     }
@@ -101,8 +101,8 @@ export class Outbox<M> implements Sink<M> {
     if (bytes > SHORT_BYTES) this.#options.budget?.grew(this);
   }
 
-  hold(maxQueuedBytes: number): void {
-    if (this.#messages.length > MAX_HELD || this.#bytes > maxQueuedBytes)
+  postpone(maxQueuedBytes: number): void {
+    if (this.#messages.length > MAX_WAITING || this.#bytes > maxQueuedBytes)
       this.cutOff("this node cannot renew the lock of its directory: check the disk");
   }
 

@@ -47,8 +47,8 @@ export function setupOn(host: Host, given: ReplicaOptions): ReplicaSetup {
   const report = observer ? (text: string): void => notifyObserver(observer, { event: "warning", text }) : warn;
   const checks = new MachineChecks(report);
   const passive = [...assembly.passive, ...guests.map((one) => checks.of(one))];
-  const held = core.upgradeAfterMs ? all : [];
-  const callVersions = held.map((one) => ({ name: one.name, version: lowestCallVersion(one) }));
+  const delayed = core.upgradeAfterMs ? all : [];
+  const callVersions = delayed.map((one) => ({ name: one.name, version: lowestCallVersion(one) }));
   return {
     id: options.id,
     cluster: own === undefined ? [...listed, { id: options.id, url: advertise ?? listen }] : listed,

@@ -79,8 +79,8 @@ export class Log {
   }
 
   #find(seqno: number): Entry | undefined {
-    const held = this.#entries.get(seqno - this.#base.seqno - 1);
-    return held instanceof PackedEntries ? held.entry(seqno) : held;
+    const stored = this.#entries.get(seqno - this.#base.seqno - 1);
+    return stored instanceof PackedEntries ? stored.entry(seqno) : stored;
   }
 
   /** The entries through `seqno` will rarely be read again, so they are stored compactly. Nothing else changes. */

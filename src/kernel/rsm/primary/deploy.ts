@@ -9,7 +9,7 @@
  */
 import { standingIn } from "../../protocol/machine-versions.ts";
 import type { Uses } from "../components.ts";
-import { HeldAnswers } from "./held-answers.ts";
+import { DelayedAnswers } from "./delayed-answers.ts";
 import type { LedView } from "./led-view.ts";
 import type { Progress } from "./progress.ts";
 import type { Repairs } from "./repairs.ts";
@@ -25,7 +25,7 @@ export class Deploy {
   readonly #node: Dependencies;
   readonly #led: LedView;
   readonly #repairs: Repairs;
-  readonly #answers: HeldAnswers;
+  readonly #answers: DelayedAnswers;
   #edited: readonly string[] = NONE;
   #isStopping = false;
   #asked = { seqno: -1, at: Number.NEGATIVE_INFINITY };
@@ -36,7 +36,7 @@ export class Deploy {
     this.#node = node;
     this.#led = led;
     this.#repairs = repairs;
-    this.#answers = new HeldAnswers(node);
+    this.#answers = new DelayedAnswers(node);
   }
 
   get paused(): readonly string[] {

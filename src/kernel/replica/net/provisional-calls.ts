@@ -7,7 +7,7 @@
 import type { Verdict } from "../../auth/verdict.ts";
 import type { HeldVersions } from "../../protocol/access.ts";
 
-export class HeldCalls {
+export class ProvisionalCalls {
   readonly held: HeldVersions;
   /** By machine: the last version that may run the calls which this client was allowed. */
   #allowedUpTo: Map<string, number> | undefined;

@@ -11,13 +11,13 @@ import type { Effect } from "../events.ts";
 type Answer = Extract<Effect, { readonly type: "answer" }>;
 
 /** A member that hears nothing commits nothing either, so only reads can pile up. They must not fill the memory. */
-const MAX_HELD = 20_000;
+const MAX_DELAYED = 20_000;
 
 const VIEW_CHANGE = { code: "BUSY", outcomeUnknown: true, text: "a view change is in progress" } as const;
 
-export class HeldAnswers {
+export class DelayedAnswers {
   readonly #node: Uses<"state">;
-  readonly #held: { readonly seqno: number; readonly answer: Answer }[] = [];
+  readonly #delayed: { readonly seqno: number; readonly answer: Answer }[] = [];
   #heardThrough = Number.POSITIVE_INFINITY;
 
   constructor(node: Uses<"state">) {
@@ -29,27 +29,27 @@ export class HeldAnswers {
     const seqno = this.#node.state.appliedSeqno;
     const { type } = answer.message;
     if (seqno <= this.#heardThrough || type === "status" || type === "keptAlive") return false;
-    if (this.#held.length >= MAX_HELD) this.#release(this.#held.length);
-    this.#held.push({ seqno, answer });
+    if (this.#delayed.length >= MAX_DELAYED) this.#release(this.#delayed.length);
+    this.#delayed.push({ seqno, answer });
     return true;
   };
 
   heardThrough(seqno: number): void {
     this.#heardThrough = seqno;
-    this.#node.output.holdsAnswer = seqno === Number.POSITIVE_INFINITY ? undefined : this.take;
-    if (this.#held.length > 0) this.#release(this.#held.findLastIndex((one) => one.seqno <= seqno) + 1);
+    this.#node.output.delaysAnswer = seqno === Number.POSITIVE_INFINITY ? undefined : this.take;
+    if (this.#delayed.length > 0) this.#release(this.#delayed.findLastIndex((one) => one.seqno <= seqno) + 1);
   }
 
   /** The view has ended, and the next primary may compute other results. So the clients must ask again. */
   refuseAll(): void {
     const { output } = this.#node;
-    output.holdsAnswer = undefined;
-    for (const { answer } of this.#held.splice(0))
+    output.delaysAnswer = undefined;
+    for (const { answer } of this.#delayed.splice(0))
       for (const message of refusalsOf(answer.message)) output.push({ ...answer, message });
   }
 
   #release(count: number): void {
-    for (const { answer } of this.#held.splice(0, count)) this.#node.output.push(answer);
+    for (const { answer } of this.#delayed.splice(0, count)) this.#node.output.push(answer);
   }
 }
 
