@@ -9,7 +9,7 @@ import { isThenable } from "../checks/thenable.ts";
 import type { Allow, AnyMachine } from "./definition.ts";
 
 type Version = Pick<AnyMachine, "commands" | "queries" | "previous">;
-type Run<Context> = (state: never, input: never, ctx: Context) => unknown;
+type HandlerFunction<Context> = (state: never, input: never, ctx: Context) => unknown;
 
 /** Replies are hashed, so this text is part of the format. */
 const REFUSED = "the function in allow does not let this user make the call";
@@ -67,11 +67,11 @@ export function checkUser(
 
 /** A function that runs `handler` behind `allow`, for a test or another handler that calls it directly. */
 export function behindAllow<Context extends { readonly subject?: string | undefined }>(
-  handler: Run<Context>,
+  handler: HandlerFunction<Context>,
   allow: Allow<never, never> | undefined,
-): Run<Context> {
+): HandlerFunction<Context> {
   if (!isForUsers(allow)) return (state, input, ctx) => handler(state, input, ctx);
-  const checked: Run<Context> = (state, input, ctx) => {
+  const checked: HandlerFunction<Context> = (state, input, ctx) => {
     checkUser(allow, ctx.subject, state, input, ctx);
     return handler(state, input, ctx);
   };

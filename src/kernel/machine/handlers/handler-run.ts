@@ -35,7 +35,7 @@ export interface Occasion {
   readonly onImpure?: (() => void) | undefined;
 }
 
-export class HandlerRun {
+export class HandlerExecution {
   readonly #rules: HandlerRules;
   readonly #rows: LostChanges | RowWatch | undefined;
   readonly #maps: MapTransaction | undefined;
@@ -168,13 +168,13 @@ function reported<Value>(
 
 /** Runs `init` or `migrate`, which return a state. */
 export function built<State>(parts: Parts, rules: HandlerRules, occasion: Occasion, build: () => State): State {
-  const run = new HandlerRun(parts, rules, occasion);
+  const execution = new HandlerExecution(parts, rules, occasion);
   try {
     const state = build();
-    run.checkRows(Object(state));
+    execution.checkRows(Object(state));
     return state;
   } finally {
-    run.end();
+    execution.end();
   }
 }
 

@@ -56,7 +56,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
   remove(key: string | symbol): boolean {
     const index = indexOf(key);
     if (index === undefined || index >= this.base.length) return key !== "length";
-    const { keepsHoles } = this.run;
+    const { keepsHoles } = this.transaction;
     if (keepsHoles && !(index in this.base)) return true;
     this.splice(index, 1, [undefined]);
     if (keepsHoles) this.holes++;
@@ -81,7 +81,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
     const { base } = this;
     const old = base.length;
     if (length <= old) return void this.splice(length, old - length, []);
-    if (this.run.keepsHoles) {
+    if (this.transaction.keepsHoles) {
       // Deletes and short gaps may add up to more holes, which the quota then counts.
       if (length - old > MAX_HOLES) checkHoles(this.holes + length - old, MAX_KEPT_HOLES);
       this.toChange(0).spliced(old, old, [], length - old, "sparse");
@@ -161,25 +161,25 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
   }
 
   prepare(): number {
-    const { base, run } = this;
+    const { base, transaction } = this;
     const changes = this.draft!.changes!;
     const indexes = changes.writtenIndexes();
     let digest = changes.digestOfLength(base.length);
     for (let at = 0; at < indexes.length; at++) {
       const index = indexes[at]!;
       const isHole = this.holes > 0 && !(index in base);
-      if (!isHole) run.adopt(base[index]);
-      digest = (digest + keyDigest(index, isHole ? HOLE_DIGEST : run.takeDigest())) | 0;
+      if (!isHole) transaction.adopt(base[index]);
+      digest = (digest + keyDigest(index, isHole ? HOLE_DIGEST : transaction.takeDigest())) | 0;
     }
     return digest;
   }
 
   apply(): void {
-    const { base, run } = this;
+    const { base, transaction } = this;
     const indexes = this.draft!.changes!.writtenIndexes();
     for (let at = 0; at < indexes.length; at++) {
       const index = indexes[at]!;
-      if (this.holes === 0 || index in base) base[index] = run.adopted(base[index]);
+      if (this.holes === 0 || index in base) base[index] = transaction.adopted(base[index]);
     }
   }
 }

@@ -64,7 +64,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   override read(parent: Guard | undefined, key: unknown): object {
     if (!this.#isMirrored && !this.isOpen && parent?.parent !== undefined) {
       this.#isLent = this.#facade === undefined;
-      if (this.#isLent) parent.run.hold(this);
+      if (this.#isLent) parent.transaction.track(this);
       this.#facade = undefined;
     }
     return super.read(parent, key);
@@ -163,12 +163,12 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
 
   apply(): void {
     const entries = this.draft!.changes!;
-    if (!this.#isMirrored) return entries.apply(this.run);
+    if (!this.#isMirrored) return entries.apply(this.transaction);
     // The copy of a new object replaces it as a key, so the appended entries are added again in their order.
     let hasObjectKey = false;
     entries.forEachAppended((_value, key) => (hasObjectKey ||= isObject(key)));
     if (hasObjectKey) for (const key of entries.appendedKeys()) this.unreflect(key);
-    entries.apply(this.run, (key, value) => this.reflect(key, value));
+    entries.apply(this.transaction, (key, value) => this.reflect(key, value));
   }
 
   override undo(): void {

@@ -140,6 +140,6 @@ export function deepCopy<Value>(root: Value, how: Copying = {}): Value {
 
 export function notPlain(what: string): TypeError {
   return new TypeError(
-    `the state cannot hold ${what}, because no snapshot could restore it; store plain objects, arrays, Map, Set, Date, Uint8Array and primitives`,
+    `the state cannot track ${what}, because no snapshot could restore it; store plain objects, arrays, Map, Set, Date, Uint8Array and primitives`,
   );
 }

@@ -6,7 +6,7 @@
  */
 import { keyDigest, mixed } from "../../util/digests.ts";
 import { type Fields, setField } from "./data.ts";
-import type { Guard, Run } from "./guard.ts";
+import type { ActiveTransaction, Guard } from "./guard.ts";
 
 /** Reads and writes one kind of container. */
 export interface Storage<Base> {
@@ -59,7 +59,7 @@ export interface WaitingChanges {
 
 /** See `Guard.prepare`. The digest depends on the order of the appended entries, as the container does. */
 export function prepareEntries<Base>(
-  { base, run }: Guard<Base>,
+  { base, transaction }: Guard<Base>,
   storage: Storage<Base>,
   changes: WaitingChanges,
 ): number | undefined {
@@ -67,9 +67,9 @@ export function prepareEntries<Base>(
   let digest = Number(changes.isCleared);
   const write = (key: unknown, value: unknown): number => {
     writes++;
-    run.adopt(key);
-    if (value !== DELETED) run.adopt(value);
-    return run.takeDigest();
+    transaction.adopt(key);
+    if (value !== DELETED) transaction.adopt(value);
+    return transaction.takeDigest();
   };
   changes.forEachReplaced((value, key) => {
     if (!Object.is(value, storage.get(base, key))) digest = (digest + write(key, value)) | 0;
@@ -175,11 +175,11 @@ export class Entries<Base extends object> implements WaitingChanges {
   }
 
   /** `onSet` gets each entry as the base now has it. */
-  apply(run: Run, onSet?: (key: unknown, value: unknown) => void): void {
+  apply(transaction: ActiveTransaction, onSet?: (key: unknown, value: unknown) => void): void {
     const write: Visit = (value, key) => {
       if (value === DELETED) return this.#storage.delete(this.#base, key);
-      const ownKey = run.adopted(key);
-      const ownValue = run.adopted(value);
+      const ownKey = transaction.adopted(key);
+      const ownValue = transaction.adopted(value);
       this.#storage.set(this.#base, ownKey, ownValue);
       onSet?.(ownKey, ownValue);
     };

@@ -6,7 +6,7 @@
  */
 import { type Fields, setField } from "./data.ts";
 import { DELETED, Entries, OBJECTS, type Visit, type WaitingChanges } from "./entries.ts";
-import type { Run } from "./guard.ts";
+import type { ActiveTransaction } from "./guard.ts";
 
 const MAX_CHANGES = 16;
 const NO_CHANGES: unknown[] = [];
@@ -79,11 +79,11 @@ export class FewFields implements WaitingChanges {
     this.#forEach(this.#firstAppended, this.#list.length, visit);
   }
 
-  apply(run: Run): void {
+  apply(transaction: ActiveTransaction): void {
     const list = this.#list;
     for (let at = 0; at < list.length; at += 2) {
       if (list[at + 1] === DELETED) delete this.#base[list[at] as string];
-      else setField(this.#base, list[at] as string, run.adopted(list[at + 1]));
+      else setField(this.#base, list[at] as string, transaction.adopted(list[at + 1]));
     }
   }
 

@@ -25,7 +25,7 @@ export interface GuardLink {
 }
 
 /** What guards need of the running handler's transaction. */
-export interface Run {
+export interface ActiveTransaction {
   /** Whether the rules of feature level 7 apply. */
   readonly isExact: boolean;
   /** Whether an array keeps its holes, as from feature level 8. */
@@ -33,7 +33,7 @@ export interface Run {
   /** The guard of a value that this transaction has read, and any other value as it is. */
   unwrap(value: unknown): unknown;
   /** Has the guard released when the transaction ends. */
-  hold(guard: Guard): void;
+  track(guard: Guard): void;
   /** Like `track`, for a date or bytes, whose changes only a comparison finds. */
   watch(leaf: Guard): void;
   /** Called before the first change of a container. */
@@ -58,29 +58,29 @@ export class Draft<Changes> {
   copiedKeys: Set<unknown> | undefined;
 }
 
-const NO_RUN = -1;
+const NO_TRANSACTION = -1;
 /** Engines keep integers up to this one unboxed. */
-const LAST_RUN = 2 ** 30 - 1;
+const LAST_TRANSACTION = 2 ** 30 - 1;
 
 /** Handlers are synchronous, so at most one runs at a time. */
-let run: Run | undefined;
-let runNumber = NO_RUN;
-let lastRunNumber = 0;
+let transaction: ActiveTransaction | undefined;
+let transactionNumber = NO_TRANSACTION;
+let lastNumber = 0;
 
 /** A listener of a handler's fault may ask for the gauges, so the last transaction may not have ended yet. */
-export function beginRun(begun: Run): void {
-  run?.end();
-  run = begun;
-  runNumber = lastRunNumber = (lastRunNumber % LAST_RUN) + 1;
+export function beginTransaction(begun: ActiveTransaction): void {
+  transaction?.end();
+  transaction = begun;
+  transactionNumber = lastNumber = (lastNumber % LAST_TRANSACTION) + 1;
 }
 
-export function isRunning(one: Run): boolean {
-  return run === one;
+export function isActive(one: ActiveTransaction): boolean {
+  return transaction === one;
 }
 
-export function endRun(): void {
-  run = undefined;
-  runNumber = NO_RUN;
+export function endTransaction(): void {
+  transaction = undefined;
+  transactionNumber = NO_TRANSACTION;
 }
 
 export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
@@ -133,13 +133,13 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
    * Whether the running handler has read this object, and has not just kept a reference from an earlier transaction.
    */
   get isOpen(): boolean {
-    return this.readIn === runNumber;
+    return this.readIn === transactionNumber;
   }
 
   /** @throws {TypeError} unless the guard is open */
-  get run(): Run {
+  get transaction(): ActiveTransaction {
     if (!this.isOpen) throw new TypeError("a part of the state was changed after its handler had returned");
-    return run!;
+    return transaction!;
   }
 
   /** What the handler gets for a value that this object has under `key`. */
@@ -149,8 +149,8 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
   }
 
   read(parent: Guard | undefined, key: unknown): object {
-    if (this.readIn !== runNumber) {
-      this.readIn = runNumber;
+    if (this.readIn !== transactionNumber) {
+      this.readIn = transactionNumber;
       this.open();
     }
     this.parent = parent;
@@ -160,18 +160,18 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
 
   /** Called when a transaction first reads this object. */
   protected open(): void {
-    if (this.isShared) run!.hold(this);
+    if (this.isShared) transaction!.track(this);
   }
 
   openDraft(): Draft<Changes> {
-    if (this.draft === undefined) this.run.hold(this);
+    if (this.draft === undefined) this.transaction.track(this);
     return (this.draft ??= new Draft());
   }
 
   /** The draft of a container that is about to change. @throws {TypeError} if the handler has returned */
   draftToChange(): Draft<Changes> {
     const draft = this.openDraft();
-    if (draft.changes === undefined) this.run.changing(this);
+    if (draft.changes === undefined) this.transaction.changing(this);
     return draft;
   }
 
@@ -216,9 +216,9 @@ export function guardBehind(value: unknown): Guard | undefined {
   return guard?.shown === value ? guard : undefined;
 }
 
-/** See `Run.unwrap`. */
+/** See `ActiveTransaction.unwrap`. */
 export function unwrap(value: unknown): unknown {
-  return run === undefined || !isObject(value) ? value : run.unwrap(value);
+  return transaction === undefined || !isObject(value) ? value : transaction.unwrap(value);
 }
 
 /** Call this with each unwrapped value that a handler stores. */

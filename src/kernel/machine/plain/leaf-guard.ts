@@ -44,7 +44,7 @@ export class LeafGuard extends Guard<number | Uint8Array> {
   }
 
   protected override open(): void {
-    this.run.watch(this);
+    this.transaction.watch(this);
     if (typeof this.base !== "number") this.#copy = this.shown;
     // A handler may have kept the date, and changed it since.
     else if (!Object.is(timeOf(this.#copy as Date), this.base)) Date.prototype.setTime.call(this.#copy, this.base);

@@ -74,7 +74,7 @@ export class ObjectGuard extends ProxyGuard<Fields, FewFields | Entries<Fields>>
   }
 
   apply(): void {
-    this.draft!.changes!.apply(this.run);
+    this.draft!.changes!.apply(this.transaction);
   }
 }
 

@@ -83,7 +83,11 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
 
   set(target: object, key: string | symbol, value: unknown, receiver: object): boolean {
     // An object that inherits from the proxy gets the field itself.
-    if (receiver !== this.#proxy && Object.prototype.isPrototypeOf.call(this.shown, receiver) && this.run.isExact)
+    if (
+      receiver !== this.#proxy &&
+      Object.prototype.isPrototypeOf.call(this.shown, receiver) &&
+      this.transaction.isExact
+    )
       return Reflect.set(isFixed(this, target) ? target : Object.create(this.getPrototypeOf()), key, value, receiver);
     if (isFixed(this, target) && !Reflect.set(target, key, value)) return false;
     this.write(key, value);

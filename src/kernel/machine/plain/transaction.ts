@@ -12,18 +12,26 @@ import { MAX_KEPT_HOLES } from "../../util/holes.ts";
 import { ArrayGuard } from "./array-guard.ts";
 import { CollectionGuard } from "./collection-guard.ts";
 import { checkHoles, deepCopy, exactShellOf, fill, isObject, type Kind, kindOf, notPlain, shellOf } from "./data.ts";
-import { beginRun, endRun, Guard, guardBehind, isRunning, type Run, stored } from "./guard.ts";
+import {
+  type ActiveTransaction,
+  beginTransaction,
+  endTransaction,
+  Guard,
+  guardBehind,
+  isActive,
+  stored,
+} from "./guard.ts";
 import { newGuard } from "./guarding.ts";
 import { type Leaf, leafDigest } from "./leaf-guard.ts";
 import type { PlainState } from "./plain-state.ts";
 
-export class Transaction implements Run {
+export class Transaction implements ActiveTransaction {
   /** The state for the handler. */
   readonly state: object;
   readonly isExact: boolean;
   readonly keepsHoles: boolean;
   /** The guards to release, besides the leaves. */
-  readonly #held: Guard[] = [];
+  readonly #tracked: Guard[] = [];
   /** The containers with changes that are not committed. */
   readonly #changed: Guard[] = [];
   /** The dates and bytes that the handler has read. */
@@ -40,12 +48,12 @@ export class Transaction implements Run {
     const { root } = state;
     this.isExact = state.isExact;
     this.keepsHoles = state.keepsHoles;
-    beginRun(this);
+    beginTransaction(this);
     this.state = root instanceof Guard ? root.read(undefined, undefined) : root;
   }
 
-  hold(guard: Guard): void {
-    this.#held.push(guard);
+  track(guard: Guard): void {
+    this.#tracked.push(guard);
   }
 
   watch(leaf: Guard): void {
@@ -155,7 +163,7 @@ export class Transaction implements Run {
 
   /** Returns a digest of what was written. @throws if a snapshot could not store that, and then commits nothing */
   commit(): number {
-    if (!isRunning(this)) throw new TypeError("a handler must not call into its node");
+    if (!isActive(this)) throw new TypeError("a handler must not call into its node");
     const prepared: Guard[] = [];
     let digest = 0;
     for (const guard of this.#leaves.length === 0 ? this.#changed : this.#changed.concat(this.#leaves)) {
@@ -170,10 +178,10 @@ export class Transaction implements Run {
   }
 
   end(): void {
-    if (!isRunning(this)) return;
-    endRun();
+    if (!isActive(this)) return;
+    endTransaction();
     for (const guard of this.#changed) guard.undo();
-    for (const guard of this.#held) guard.release();
+    for (const guard of this.#tracked) guard.release();
     for (const leaf of this.#leaves) leaf.release();
   }
 }
