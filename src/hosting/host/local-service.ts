@@ -40,7 +40,7 @@ export interface LocalServiceOptions {
 export async function serveDirectory(options: LocalServiceOptions): Promise<() => Promise<void>> {
   const { settings, lock, replica, maxClients, active, warn } = options;
   const directory = settings.data;
-  const client: Accept = (connection) => replica.run.accept(connection);
+  const client: Accept = (connection) => replica.lifetime.accept(connection);
   const services = { client, about: aboutService(options), dashboard: dashboardService(replica.httpNode()) };
   // A handle has one connection to each service.
   const listener = new LocalListener({ directory, lock, services, maxConnections: 2 * maxClients, warn });
@@ -48,7 +48,7 @@ export async function serveDirectory(options: LocalServiceOptions): Promise<() =
   const scan = async (): Promise<void> => {
     const names = await readdir(directory).catch(() => []);
     if (!isClosed) await listener.answerRequest(names);
-    await endAbandonedSessions(directory, names, replica.run);
+    await endAbandonedSessions(directory, names, replica.lifetime);
   };
   const scanRegularly = async (delayMs: number): Promise<void> => {
     if (isClosed) return;

@@ -109,7 +109,7 @@ async function planFor(
       return {
         ...address,
         stopped,
-        accept: (connection) => replica.run.accept(connection),
+        accept: (connection) => replica.lifetime.accept(connection),
         status: () => replica.status(),
         pin: () => void (shared = false),
         stop: async () => void (await Promise.all([replica.stop(), stopped])),

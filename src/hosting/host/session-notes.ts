@@ -14,7 +14,7 @@ import type { SessionChange } from "../../kernel/client/contract.ts";
 import { parseSessionId } from "../../kernel/protocol/session.ts";
 import type { DurableState } from "../../kernel/protocol/storage.ts";
 import type { Viewstamp } from "../../kernel/protocol/view.ts";
-import type { NodeRun } from "../../kernel/replica/node-run.ts";
+import type { NodeLifetime } from "../../kernel/replica/node-lifetime.ts";
 import { isProcessGone, originOf, ownerIn, placeOf, thisProcess } from "../../kernel/storage/file/owner.ts";
 import { createSmallFile } from "../../kernel/storage/file/user.ts";
 
@@ -42,12 +42,12 @@ export async function dropNotesBeyond(directory: string, { entries, snapshot }: 
 export async function endAbandonedSessions(
   directory: string,
   names: readonly string[],
-  run: Pick<NodeRun, "hasSession" | "expireSession">,
+  lifetime: Pick<NodeLifetime, "hasSession" | "expireSession">,
 ): Promise<void> {
   for (const { path, session } of notesAmong(directory, names)) {
     const owner = ownerIn(await readFile(path, "utf8").catch(() => ""));
-    if (run.hasSession(session) === false) await unlink(path).catch(() => {});
-    else if (isProcessGone(owner) && originOf(path, owner) === "original") run.expireSession(session);
+    if (lifetime.hasSession(session) === false) await unlink(path).catch(() => {});
+    else if (isProcessGone(owner) && originOf(path, owner) === "original") lifetime.expireSession(session);
   }
 }
 

@@ -16,14 +16,14 @@ export interface Executing {
 }
 
 /** How far a process has come. It need only outlast the process, and not a power loss. */
-export interface RunProgress {
+export interface NodeProgress {
   /** Covers every result of a user's machine that this node has given to a client as the primary. */
   readonly answered?: RecordedResult | undefined;
   readonly executing?: Executing | undefined;
 }
 
 export interface StoredData extends DurableState {
-  readonly progress?: RunProgress | undefined;
+  readonly progress?: NodeProgress | undefined;
   /** What `keepHistory` was given for the newest snapshot. */
   readonly history?: Uint8Array | undefined;
 }
@@ -34,7 +34,7 @@ export interface NodeStorage extends Storage {
   /** Prepares `recordProgress`, which does nothing unless this has succeeded. An error affects no other call. */
   beginProgress?(done: Done): void;
   /** The operating system has the record before any later answer leaves. An error affects no other call. */
-  recordProgress?(progress: RunProgress, done: Done): void;
+  recordProgress?(progress: NodeProgress, done: Done): void;
   /** Stores the watchers' history beside the newest snapshot, if that is the one at `at`. It may be lost. */
   keepHistory?(at: Viewstamp, history: Uint8Array | undefined): void;
   /** Removes what is retained from before the newest snapshot. */

@@ -40,15 +40,15 @@ interface Booting {
 }
 
 /** `stored` is what opening the storage has read. Throws a `ViewstampError`; anything else is a bug. */
-export function* boot(run: Booting, { history, ...stored }: StoredData): Steps<Booted> {
-  const { setup, machine } = run;
+export function* boot(lifetime: Booting, { history, ...stored }: StoredData): Steps<Booted> {
+  const { setup, machine } = lifetime;
   const foreign = refuseForeign(setup.id, stored);
   if (foreign !== undefined) throw foreign;
   const upgrades = yield* findUpgrades(setup.environment, stored.entries);
   const refusal = refuseData(machine.build, stored, upgrades);
   if (refusal !== undefined) throw refusal;
   const identity = stored.identity ?? (yield* createIdentity(setup, stored));
-  const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(run, stored.snapshot);
+  const restorePauseMs = stored.snapshot === undefined ? 0 : yield* restore(lifetime, stored.snapshot);
   const holdError = refuseHold(setup.options, stored, upgrades, machine);
   if (holdError !== undefined) throw holdError;
   const misfit = stored.snapshot && machine.misfit();

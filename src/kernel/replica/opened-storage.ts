@@ -57,7 +57,7 @@ export class OpenedStorage {
   }
 
   get durable(): DurableState {
-    assert(this.#durable !== undefined, "the storage is open, and no run has taken it");
+    assert(this.#durable !== undefined, "the storage is open, and no node has taken its data");
     return this.#durable;
   }
 

@@ -13,27 +13,27 @@ import type { NodeId } from "../protocol/view.ts";
 import { notifyObserver, type ReplicaEvent, type ReplicaSetup } from "./contract.ts";
 import { stoppedEarly } from "./failures.ts";
 import type { HttpNode, Inspection } from "./monitor.ts";
-import { type Ending, NodeRun, type RunOwner } from "./node-run.ts";
+import { type Ending, type LifetimeOwner, NodeLifetime } from "./node-lifetime.ts";
 
 /** Called once: when the node listens, or with the reason why it cannot. */
 export type Started = (error: ViewstampError | undefined) => void;
 
-export class ReplicaDriver implements RunOwner {
+export class ReplicaDriver implements LifetimeOwner {
   readonly id: NodeId;
   /** Resolves once it has stopped: with the error that stopped it, or `undefined`. Never rejects. */
   readonly stopped: Promise<ViewstampError | undefined>;
   /** Answers HTTP requests, if the setup has routes. */
   readonly fetch: ListenOptions["fetch"];
-  run: NodeRun;
+  lifetime: NodeLifetime;
   readonly #setup: ReplicaSetup;
-  readonly #restart: (run: NodeRun) => void;
+  readonly #restart: (lifetime: NodeLifetime) => void;
   #started: Started | undefined;
   readonly #resolveStopped: (error: ViewstampError | undefined) => void;
   #url: string;
   readonly #stopping = new AbortController();
 
   /** The caller starts the first `lifetime`, and `restart` starts each one after a quarantine. */
-  constructor(setup: ReplicaSetup, started: Started, restart: (run: NodeRun) => void) {
+  constructor(setup: ReplicaSetup, started: Started, restart: (lifetime: NodeLifetime) => void) {
     this.id = setup.id;
     this.#setup = setup;
     this.#started = started;
@@ -41,7 +41,7 @@ export class ReplicaDriver implements RunOwner {
     this.#url = setup.listen;
     ({ promise: this.stopped, resolve: this.#resolveStopped } = Promise.withResolvers<ViewstampError | undefined>());
     this.fetch = setup.http?.(this.httpNode());
-    this.run = new NodeRun(setup, setup.listen, this);
+    this.lifetime = new NodeLifetime(setup, setup.listen, this);
   }
 
   /** The address that the node listens at, with the real port. */
@@ -52,21 +52,21 @@ export class ReplicaDriver implements RunOwner {
   /** Leaves the view, then closes everything. */
   stop(): Promise<void> {
     this.#stopping.abort();
-    this.run.stop();
+    this.lifetime.stop();
     return this.stopped.then(() => {});
   }
 
   /** Closes everything without notifying anyone, as a crash would. */
   kill(): Promise<void> {
     this.#stopping.abort();
-    this.run.kill();
+    this.lifetime.kill();
     return this.stopped.then(() => {});
   }
 
   /** @throws {ViewstampError} `Closed` if it has stopped or stops before it can answer */
   status(): Promise<NodeStatus> {
     return new Promise((resolve, reject) => {
-      this.run.askStatus((status) => {
+      this.lifetime.askStatus((status) => {
         if (status !== undefined) resolve(status);
         else reject(new ViewstampError("Closed", `replica "${this.id}" is not running: start it again`));
       });
@@ -84,8 +84,8 @@ export class ReplicaDriver implements RunOwner {
       return this.#stop(ending.kind === "failed" ? ending.error : undefined);
     // The next lifetime reports the quarantine. It listens at the bound address, which peers know, even if the first
     // one asked for port 0.
-    this.run = new NodeRun(this.#setup, this.#url, this);
-    this.#restart(this.run);
+    this.lifetime = new NodeLifetime(this.#setup, this.#url, this);
+    this.#restart(this.lifetime);
   }
 
   emit(event: ReplicaEvent): void {
@@ -95,17 +95,20 @@ export class ReplicaDriver implements RunOwner {
   /** This node, as HTTP routes see it. */
   httpNode(): HttpNode {
     const { id, listen, advertise, security, environment, transport, cluster, machines = [], options } = this.#setup;
-    const refused: HttpNode["refused"] = (code) => this.run.monitor.metrics.refused(code);
+    const refused: HttpNode["refused"] = (code) => this.lifetime.monitor.metrics.refused(code);
     const inspect = (hidesErrors?: boolean): Promise<Inspection | undefined> =>
       new Promise((resolve) => {
-        const run = this.run;
-        run.askStatus((status) => resolve(status && run.monitor.inspect(status, environment.now())), hidesErrors);
+        const lifetime = this.lifetime;
+        lifetime.askStatus(
+          (status) => resolve(status && lifetime.monitor.inspect(status, environment.now())),
+          hidesErrors,
+        );
       });
     const local: HttpNode["local"] = {
-      query: (body, scope) => this.run.local.query(body, scope),
-      sessions: (from) => this.run.local.sessions(from),
-      origins: () => this.run.local.origins(),
-      versions: () => this.run.local.versions(),
+      query: (body, scope) => this.lifetime.local.query(body, scope),
+      sessions: (from) => this.lifetime.local.sessions(from),
+      origins: () => this.lifetime.local.origins(),
+      versions: () => this.lifetime.local.versions(),
     };
     return {
       ...{ id, url: listen, security, environment, transport, cluster, machines, options, local, refused, inspect },
@@ -113,13 +116,13 @@ export class ReplicaDriver implements RunOwner {
       web: webAccessOf(this.#setup),
       stopping: this.#stopping.signal,
       advertised: () => advertise ?? this.#url,
-      clusterInfo: () => this.run.clusterInfo(),
-      accept: (connection) => this.run.accept(connection),
-      access: (kind, body) => this.run.machine.access(kind, body),
-      exclusions: (body, caller) => this.run.machine.exclusions(body, caller),
-      denied: (kind, body) => this.run.machine.costs.denied(kind, body),
-      heldVersions: () => this.run.heldVersions,
-      admitRequest: () => this.run.admitRequest(),
+      clusterInfo: () => this.lifetime.clusterInfo(),
+      accept: (connection) => this.lifetime.accept(connection),
+      access: (kind, body) => this.lifetime.machine.access(kind, body),
+      exclusions: (body, caller) => this.lifetime.machine.exclusions(body, caller),
+      denied: (kind, body) => this.lifetime.machine.costs.denied(kind, body),
+      heldVersions: () => this.lifetime.heldVersions,
+      admitRequest: () => this.lifetime.admitRequest(),
     };
   }
 

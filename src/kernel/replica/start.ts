@@ -11,7 +11,7 @@ import { run as runSteps, type Steps } from "../storage/steps.ts";
 import { boot } from "./boot.ts";
 import type { ReplicaSetup } from "./contract.ts";
 import { brokenInvariant, stoppedEarly } from "./failures.ts";
-import type { NodeRun } from "./node-run.ts";
+import type { NodeLifetime } from "./node-lifetime.ts";
 import { OpenedStorage } from "./opened-storage.ts";
 import { ReplicaDriver, type Started } from "./replica.ts";
 
@@ -20,7 +20,7 @@ interface Claimed {
 }
 
 interface StartPlan<Directory extends Claimed | undefined, Node> {
-  /** Resolves to `undefined` if the plan leaves steps 1 and 2 to `startRun`. */
+  /** Resolves to `undefined` if the plan leaves steps 1 and 2 to `startLifetime`. */
   openDirectory(): Promise<Directory>;
   /** Resolves to `undefined` if the data shows that this process is only a client. */
   identify(directory: Directory): Promise<NodePlan<Node> | undefined>;
@@ -46,7 +46,7 @@ export async function startNode<Directory extends Claimed | undefined, Node>(
     // 3. Choose the node's id and addresses, and resolve its options into one setup.
     const node = await plan.identify(directory);
     if (node === undefined) return void (await opened?.closeAsync());
-    // 4. Restore, and 5. listen: see `startRun` below.
+    // 4. Restore, and 5. listen: see `startLifetime` below.
     replica = await startDriver(node.setup, node.signal, opened);
     for (const text of warningsOf(node.setup)) replica.emit({ event: "warning", text });
     // 6. Replay. The core executes the log after the snapshot, as far as it knows the entries to be committed.
@@ -61,18 +61,21 @@ export async function startNode<Directory extends Claimed | undefined, Node>(
 }
 
 /** The steps that a node repeats after a quarantine, and that the simulator runs. Opening a storage also claims it. */
-function startRun(run: NodeRun, opened: OpenedStorage = new OpenedStorage(run.setup.storage, run.setup)): void {
+function startLifetime(
+  lifetime: NodeLifetime,
+  opened: OpenedStorage = new OpenedStorage(lifetime.setup.storage, lifetime.setup),
+): void {
   function* steps(): Steps {
-    const durable = yield* run.takeStorage(opened);
+    const durable = yield* lifetime.takeStorage(opened);
     // 4. Check that this node may use the data, give new data an incarnation, and restore the newest snapshot.
-    const booted = yield* boot(run, durable);
-    yield* run.beginProgress(booted);
-    if (run.isOver) return;
+    const booted = yield* boot(lifetime, durable);
+    yield* lifetime.beginProgress(booted);
+    if (lifetime.isOver) return;
     // 5. Listen, and start the core, which dials its peers.
-    const listener = yield* run.listen();
-    run.startCore(booted, listener);
+    const listener = yield* lifetime.listen();
+    lifetime.startCore(booted, listener);
   }
-  runSteps(steps(), (error) => error && run.fail(brokenInvariant(error)));
+  runSteps(steps(), (error) => error && lifetime.fail(brokenInvariant(error)));
 }
 
 /** Resolves when the node listens. Until then, aborting `signal` stops it. */
@@ -92,8 +95,8 @@ export function startDriver(setup: ReplicaSetup, signal?: AbortSignal, opened?: 
 
 /** Like `startDriver`, for the simulator, which needs the driver at once. */
 export function createDriver(setup: ReplicaSetup, started: Started, opened?: OpenedStorage): ReplicaDriver {
-  const replica = new ReplicaDriver(setup, started, startRun);
-  startRun(replica.run, opened);
+  const replica = new ReplicaDriver(setup, started, startLifetime);
+  startLifetime(replica.lifetime, opened);
   return replica;
 }
 

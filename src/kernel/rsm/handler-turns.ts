@@ -15,13 +15,13 @@ export interface HandlerTime {
 export type WorkKind = "commands" | "reads" | "localReads" | "subscriptions";
 
 /** Decoding and answering are not timed, so a turn of trivial handlers must end by their number. */
-const MAX_RUNS_PER_TURN = 1024;
+const MAX_EXECUTIONS_PER_TURN = 1024;
 
 export class HandlerTurns {
   readonly #time: HandlerTime;
   /** The kinds of work that are taking turns. Only the first may run. Empty while there is time for all. */
-  #queue: { readonly kind: WorkKind; spentMs: number; runs: number; hasWorkLeft: boolean }[] = [];
-  #spentBeforeRun = 0;
+  #queue: { readonly kind: WorkKind; spentMs: number; executions: number; hasWorkLeft: boolean }[] = [];
+  #spentBefore = 0;
 
   constructor(time: HandlerTime) {
     this.#time = time;
@@ -30,12 +30,12 @@ export class HandlerTurns {
   /** Call only with work to do. If the answer is no, request a `continue` and ask again in it. */
   mayRun(kind: WorkKind, isSliceFull: boolean): boolean {
     const { spentMs, budgetMs } = this.#time;
-    this.#spentBeforeRun = spentMs;
+    this.#spentBefore = spentMs;
     const hasTurn = spentMs < budgetMs && (this.#queue[0]?.kind ?? kind) === kind;
     if (hasTurn && !isSliceFull) return true;
     const queued = this.#queue.find((turn) => turn.kind === kind);
     if (queued !== undefined) queued.hasWorkLeft = true;
-    else if (!hasTurn) this.#queue.push({ kind, spentMs: 0, runs: 0, hasWorkLeft: true });
+    else if (!hasTurn) this.#queue.push({ kind, spentMs: 0, executions: 0, hasWorkLeft: true });
     return false;
   }
 
@@ -43,8 +43,8 @@ export class HandlerTurns {
   ran(): void {
     const turn = this.#queue[0];
     if (turn === undefined) return;
-    turn.spentMs += this.#time.spentMs - this.#spentBeforeRun;
-    if (turn.spentMs >= this.#time.budgetMs || ++turn.runs >= MAX_RUNS_PER_TURN) this.#queue.shift();
+    turn.spentMs += this.#time.spentMs - this.#spentBefore;
+    if (turn.spentMs >= this.#time.budgetMs || ++turn.executions >= MAX_EXECUTIONS_PER_TURN) this.#queue.shift();
   }
 
   /** A kind keeps its place only by asking, so work that has ended with its client or its view blocks no other. */

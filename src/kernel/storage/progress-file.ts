@@ -10,7 +10,7 @@
 import * as v from "valibot";
 import { encodeValue } from "../protocol/codec/values.ts";
 import { incarnation, type Schema, viewstamp } from "../protocol/codec/wire-schemas.ts";
-import type { RunProgress } from "../protocol/node-storage.ts";
+import type { NodeProgress } from "../protocol/node-storage.ts";
 import type { Done } from "../protocol/storage.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
 import type { Disk, DiskFile, DiskReader } from "./disk.ts";
@@ -22,12 +22,12 @@ import { call, closeQuietly, ignoringFailure, type Steps } from "./steps.ts";
 /** More than the longest record. All of it is written at the start, so that a full disk refuses no later write. */
 const FILE_BYTES = 2048;
 
-const progressSchema: Schema<RunProgress> = v.object({
+const progressSchema: Schema<NodeProgress> = v.object({
   answered: v.optional(recordedResult),
   executing: v.optional(v.object({ at: viewstamp, incarnation, handler: v.string() })),
 });
 
-export function readProgress(disk: DiskReader): Steps<RunProgress | undefined> {
+export function readProgress(disk: DiskReader): Steps<NodeProgress | undefined> {
   return readRecord(disk, PROGRESS_NAME, FILE_BYTES, progressSchema);
 }
 
@@ -67,7 +67,7 @@ export class ProgressFile {
     this.#open = { file, id };
   }
 
-  write(progress: RunProgress, done: Done): void {
+  write(progress: NodeProgress, done: Done): void {
     if (this.#open === undefined) return;
     this.#writes++;
     this.#open.file.overwrite(HEAD_BYTES, blockAround(progress, this.#open.id), (error) => {
@@ -85,6 +85,6 @@ export class ProgressFile {
   }
 }
 
-function blockAround(progress: RunProgress, id: FileId): Uint8Array {
+function blockAround(progress: NodeProgress, id: FileId): Uint8Array {
   return blockOf(encodeValue(progress), id, HEAD_BYTES, HEAD_BYTES);
 }

@@ -3,7 +3,7 @@
  * node can go on serving while it indexes a large table.
  * @module
  */
-import { SortedRuns } from "../../util/sorted-runs.ts";
+import { BatchSorter } from "../../util/batch-sorter.ts";
 import { compareKeys, type Key } from "../tables/keys.ts";
 import { entryBytes, type Packed, Rows } from "../tables/rows.ts";
 import {
@@ -42,7 +42,7 @@ export class IndexBuild implements Index, BuiltIndex {
   readonly basis: Rows;
   readonly entries: Rows;
   /** Without `start`, the entries are sorted first. Searching a large tree for each one would take far longer. */
-  readonly #unsorted: SortedRuns<Key> | undefined;
+  readonly #unsorted: BatchSorter<Key> | undefined;
   #unsortedBytes = 0;
   #unsortedCount = 0;
   #rowsRead = 0;
@@ -55,7 +55,7 @@ export class IndexBuild implements Index, BuiltIndex {
     this.partsOf = partsOf;
     this.basis = rows.fork();
     this.entries = start?.entries.fork() ?? emptyEntries();
-    this.#unsorted = start === undefined ? new SortedRuns(compareKeys) : undefined;
+    this.#unsorted = start === undefined ? new BatchSorter(compareKeys) : undefined;
     this.#wasReadable = isReadable(this.entries);
     this.#differences = this.basis.differencesFrom(start?.basis ?? new Rows());
   }

@@ -40,7 +40,7 @@ export type Ending =
   /** The data was quarantined. Another lifetime follows, as a new incarnation. */
   | { readonly kind: "quarantine"; readonly reason: string };
 
-export interface RunOwner {
+export interface LifetimeOwner {
   listening(listener: Listener): void;
   /** Everything is closed. */
   ended(ending: Ending): void;
@@ -48,13 +48,13 @@ export interface RunOwner {
   readonly fetch: ListenOptions["fetch"];
 }
 
-export class NodeRun {
+export class NodeLifetime {
   readonly monitor: Monitor;
   readonly setup: ReplicaSetup;
   readonly machine: ReplicatedMachine;
   readonly coreFactory: CoreFactory;
   readonly #listenAt: string;
-  readonly #owner: RunOwner;
+  readonly #owner: LifetimeOwner;
   readonly #asked: Map<number, (message: ServerMessage | undefined) => void> = new Map();
   /** Aborted at the end, because the listener may still be waiting for its name to resolve. */
   readonly #ending = new AbortController();
@@ -68,7 +68,7 @@ export class NodeRun {
   /** Stops a shutdown from waiting for the storage beyond its deadline. */
   #hurry: () => void = () => {};
 
-  constructor(setup: ReplicaSetup, listenAt: string, owner: RunOwner) {
+  constructor(setup: ReplicaSetup, listenAt: string, owner: LifetimeOwner) {
     this.setup = setup;
     this.#listenAt = listenAt;
     this.#owner = owner;

@@ -4,28 +4,28 @@
  * @module
  */
 
-const RUN_LENGTH = 2048;
+const BATCH_LENGTH = 2048;
 
-export class SortedRuns<Item> {
+export class BatchSorter<Item> {
   readonly #compare: (a: Item, b: Item) => number;
   #open: Item[] = [];
   /** Each batch is descending, and the batches are in the order of their last items, the lowest last. */
-  readonly #runs: Item[][] = [];
+  readonly #batches: Item[][] = [];
 
   constructor(compare: (a: Item, b: Item) => number) {
     this.#compare = compare;
   }
 
   add(item: Item): void {
-    if (this.#open.push(item) === RUN_LENGTH) this.#close();
+    if (this.#open.push(item) === BATCH_LENGTH) this.#close();
   }
 
   /** Removes the lowest item. */
   take(): Item | undefined {
     if (this.#open.length > 0) this.#close();
-    const run = this.#runs.pop();
-    const item = run?.pop();
-    if (run !== undefined && run.length > 0) this.#insert(run);
+    const batch = this.#batches.pop();
+    const item = batch?.pop();
+    if (batch !== undefined && batch.length > 0) this.#insert(batch);
     return item;
   }
 
@@ -34,17 +34,17 @@ export class SortedRuns<Item> {
     this.#open = [];
   }
 
-  #insert(run: Item[]): void {
-    const runs = this.#runs;
-    const lowest = run[run.length - 1]!;
+  #insert(batch: Item[]): void {
+    const batches = this.#batches;
+    const lowest = batch[batch.length - 1]!;
     let low = 0;
     // The search begins at the end, where a batch stays if the items came nearly sorted.
-    for (let high = runs.length, middle = high - 1; low < high; middle = (low + high) >>> 1) {
-      const other = runs[middle]!;
+    for (let high = batches.length, middle = high - 1; low < high; middle = (low + high) >>> 1) {
+      const other = batches[middle]!;
       if (this.#compare(other[other.length - 1]!, lowest) >= 0) low = middle + 1;
       else high = middle;
     }
-    if (low === runs.length) runs.push(run);
-    else runs.splice(low, 0, run);
+    if (low === batches.length) batches.push(batch);
+    else batches.splice(low, 0, batch);
   }
 }
