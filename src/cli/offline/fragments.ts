@@ -109,7 +109,7 @@ export class Fragment {
 }
 
 function knowing(facts: Metadata | undefined): StoredState {
-  return new StoredState(facts && { previousBytes: 0, facts, base: ORIGIN, runs: [], number: undefined });
+  return new StoredState(facts && { previousBytes: 0, facts, base: ORIGIN, spans: [], number: undefined });
 }
 
 /** The fragments of all segments in order, including those before a missing segment. Fails only on an I/O error. */
@@ -133,8 +133,8 @@ export function* readFragments(disk: DiskReader, { strays, segments, bytesOf }: 
   };
   const visit = ({ content }: Piece): void => {
     if (content.type === "checkpoint") {
-      const { facts, base, runs } = content.checkpoint;
-      const shape = new LogShape(base, runs);
+      const { facts, base, spans } = content.checkpoint;
+      const shape = new LogShape(base, spans);
       const end = isIntact && !isForeign(facts) ? fragments.at(-1)!.end : undefined;
       // A segment that was cleanly truncated shows only in that the next checkpoint does not match its end.
       if (end !== undefined && sameViewstamp(end, shape.end)) fragments.at(-1)!.learn(facts);

@@ -60,10 +60,10 @@ class MentionCollector implements Mentions {
   visit({ content }: Piece): void {
     if (content.type === "block") for (const record of content.records) this.#take(record);
     if (content.type !== "checkpoint") return;
-    const { facts, base, runs } = content.checkpoint;
+    const { facts, base, spans } = content.checkpoint;
     this.#belongTo(facts.identity?.clusterId);
     if (facts.snapshot !== undefined) this.#name(facts.snapshot);
-    this.#reach(runs.at(-1)?.lastSeqno ?? base.seqno);
+    this.#reach(spans.at(-1)?.lastSeqno ?? base.seqno);
   }
 
   #take(record: LogRecord): void {

@@ -28,8 +28,8 @@ export function dumpLines(file: string, { offset, bytes, content }: Piece): stri
     case "padding":
       return [];
     case "checkpoint": {
-      const { base, runs, facts } = content.checkpoint;
-      const end = runs.at(-1);
+      const { base, spans, facts } = content.checkpoint;
+      const end = spans.at(-1);
       const log =
         end === undefined
           ? `no entries after ${viewstampText(base)}`

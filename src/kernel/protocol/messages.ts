@@ -7,7 +7,7 @@
 import type { AcceptedValue, Ballot } from "./ballot.ts";
 import type { Entry } from "./entry.ts";
 import type { EditedVersions, MachineVersion, SupportedVersions } from "./machine.ts";
-import type { HashRun, SeqnoRange, ServedResult } from "./results.ts";
+import type { HashSeries, SeqnoRange, ServedResult } from "./results.ts";
 import type { ClusterId, View, Viewstamp } from "./view.ts";
 
 /**
@@ -144,13 +144,13 @@ export interface Locate {
 }
 
 /** The entries after the previous span, through `lastSeqno`, were appended in view `vid`. */
-export interface Run {
+export interface Span {
   readonly vid: number;
   readonly lastSeqno: number;
 }
 
 /**
- * Member or learner -> primary of `vid`: describes the sender's log. Views never decrease along a log, so `runs`
+ * Member or learner -> primary of `vid`: describes the sender's log. Views never decrease along a log, so `spans`
  * determines every viewstamp after `base`, and the primary finds the last common entry in one round trip. Nothing needs
  * to be durable, because only `invoked` is a promise. `snapshot` describes a snapshot that is being received. `able`
  * has the versions that the sender's build supports, and is valid for this connection.
@@ -159,7 +159,7 @@ export interface Located {
   readonly type: "located";
   readonly vid: number;
   readonly base: Viewstamp;
-  readonly runs: readonly Run[];
+  readonly spans: readonly Span[];
   readonly snapshot: { readonly at: Viewstamp; readonly next: number } | undefined;
   readonly able: readonly SupportedVersions[];
 }
@@ -318,7 +318,7 @@ export interface Results {
   /** A diverged follower asks for the primary's hashes, to find the entry at fault. */
   readonly asksHashes?: SeqnoRange | undefined;
   /** The active primary's answer: as many of those hashes as it still has. */
-  readonly hashes?: HashRun | undefined;
+  readonly hashes?: HashSeries | undefined;
   /** The sender's definitions with `since`. */
   readonly edits?: readonly EditedVersions[] | undefined;
   /** The newest log index at which the sender's hash was the served one. */

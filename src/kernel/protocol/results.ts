@@ -63,7 +63,7 @@ export interface SeqnoRange {
 }
 
 /** The running hashes at consecutive log indexes. */
-export interface HashRun {
+export interface HashSeries {
   readonly from: number;
   readonly hashes: readonly number[];
 }

@@ -9,10 +9,10 @@ import type { AcceptedValue, Ballot } from "../protocol/ballot.ts";
 import { badMessage, Reader, type Writer } from "../protocol/codec/bytes.ts";
 import {
   readEntries,
-  readRuns,
+  readSpans,
   readViewstamp,
   writeEntries,
-  writeRuns,
+  writeSpans,
   writeViewstamp,
 } from "../protocol/codec/log-codec.ts";
 import { readValue, writeValue } from "../protocol/codec/values.ts";
@@ -27,7 +27,7 @@ import {
   type Schema,
   viewstamp,
 } from "../protocol/codec/wire-schemas.ts";
-import type { Run } from "../protocol/messages.ts";
+import type { Span } from "../protocol/messages.ts";
 import type { DurableMachines, StorageRecord } from "../protocol/storage.ts";
 import type { ClusterId, Incarnation, View, Viewstamp } from "../protocol/view.ts";
 
@@ -62,7 +62,7 @@ export interface Checkpoint {
   readonly previousBytes: number;
   readonly facts: Metadata;
   readonly base: Viewstamp;
-  readonly runs: readonly Run[];
+  readonly spans: readonly Span[];
   /** The segment's own number, which exposes a renamed copy. Format 1 does not have it. */
   readonly number: number | undefined;
 }
@@ -160,7 +160,7 @@ export function writeCheckpoint(writer: Writer, checkpoint: Checkpoint): void {
   writer.varuint(checkpoint.previousBytes);
   writeValue(writer, checkpoint.facts);
   writeViewstamp(writer, checkpoint.base);
-  writeRuns(writer, checkpoint.base, checkpoint.runs);
+  writeSpans(writer, checkpoint.base, checkpoint.spans);
   if (checkpoint.number !== undefined) writer.varuint(checkpoint.number);
 }
 
@@ -169,6 +169,6 @@ export function readCheckpoint(reader: Reader): Checkpoint {
   const previousBytes = reader.varuint();
   const read = parse(facts, readValue(reader), "checkpoint");
   const base = readViewstamp(reader);
-  const runs = readRuns(reader, base);
-  return { previousBytes, facts: read, base, runs, number: reader.left > 0 ? reader.varuint() : undefined };
+  const spans = readSpans(reader, base);
+  return { previousBytes, facts: read, base, spans, number: reader.left > 0 ? reader.varuint() : undefined };
 }

@@ -45,7 +45,7 @@ export class StoredState {
   /** With a checkpoint, the entries up to the end of its log are in earlier segments, and are not loaded. */
   constructor(checkpoint?: Checkpoint) {
     this.#facts = checkpoint?.facts ?? NO_METADATA;
-    this.#shape = new LogShape(checkpoint?.base ?? ORIGIN, checkpoint?.runs ?? []);
+    this.#shape = new LogShape(checkpoint?.base ?? ORIGIN, checkpoint?.spans ?? []);
     this.#floor = this.#shape.end.seqno;
   }
 
@@ -62,7 +62,7 @@ export class StoredState {
   }
 
   checkpoint(number: number | undefined, previousBytes: number): Checkpoint {
-    return { previousBytes, facts: this.#facts, base: this.#shape.base, runs: this.#shape.runs, number };
+    return { previousBytes, facts: this.#facts, base: this.#shape.base, spans: this.#shape.spans, number };
   }
 
   /** Whether all entries after the base have been seen. */

@@ -5,7 +5,7 @@
  */
 
 import type { Entry } from "../entry.ts";
-import type { Run } from "../messages.ts";
+import type { Span } from "../messages.ts";
 import type { Viewstamp } from "../view.ts";
 import { badMessage, type Reader, type Writer } from "./bytes.ts";
 import { MIN_ENTRY_BYTES, takeEntry } from "./entry-codec.ts";
@@ -46,28 +46,28 @@ export function mustFollow(before: Viewstamp & { readonly time?: number }, entry
 }
 
 /** Runs are delta-encoded, so that a log of many short views stays far below the size of a frame. */
-export function writeRuns(writer: Writer, base: Viewstamp, runs: readonly Run[]): void {
-  writer.varuint(runs.length);
-  let before: Run = { vid: base.vid, lastSeqno: base.seqno };
-  for (const run of runs) {
-    writer.varuint(run.vid - before.vid);
-    writer.varuint(run.lastSeqno - before.lastSeqno);
-    before = run;
+export function writeSpans(writer: Writer, base: Viewstamp, spans: readonly Span[]): void {
+  writer.varuint(spans.length);
+  let before: Span = { vid: base.vid, lastSeqno: base.seqno };
+  for (const span of spans) {
+    writer.varuint(span.vid - before.vid);
+    writer.varuint(span.lastSeqno - before.lastSeqno);
+    before = span;
   }
 }
 
 /** Checks that no run is empty and that the views increase. */
-export function readRuns(reader: Reader, base: Viewstamp): Run[] {
-  const runs: Run[] = [];
-  let before: Run = { vid: base.vid, lastSeqno: base.seqno };
+export function readSpans(reader: Reader, base: Viewstamp): Span[] {
+  const spans: Span[] = [];
+  let before: Span = { vid: base.vid, lastSeqno: base.seqno };
   for (let left = reader.count(2); left > 0; left--) {
     const vid = before.vid + reader.varuint();
     const lastSeqno = before.lastSeqno + reader.varuint();
     if (!Number.isSafeInteger(vid) || !Number.isSafeInteger(lastSeqno)) throw badMessage("a run beyond 2^53 - 1");
-    if (lastSeqno === before.lastSeqno) throw badMessage(`an empty run of view ${vid}`);
-    if (vid === before.vid && runs.length > 0) throw badMessage(`two runs of view ${vid}`);
+    if (lastSeqno === before.lastSeqno) throw badMessage(`an empty span of view ${vid}`);
+    if (vid === before.vid && spans.length > 0) throw badMessage(`two spans of view ${vid}`);
     before = { vid, lastSeqno };
-    runs.push(before);
+    spans.push(before);
   }
-  return runs;
+  return spans;
 }

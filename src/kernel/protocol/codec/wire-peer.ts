@@ -10,10 +10,10 @@ import { badMessage } from "./bytes.ts";
 import {
   mustFollow,
   readEntries,
-  readRuns,
+  readSpans,
   readViewstamp,
   writeEntries,
-  writeRuns,
+  writeSpans,
   writeViewstamp,
 } from "./log-codec.ts";
 import { runtimeName, servedResult } from "./result-schemas.ts";
@@ -53,10 +53,10 @@ const invoke: MessageCodec<Invoke> = {
 
 const located: MessageCodec<Located> = {
   code: 8,
-  write(writer, { vid, base, runs, snapshot, able: machines }) {
+  write(writer, { vid, base, spans, snapshot, able: machines }) {
     writer.varuint(vid);
     writeViewstamp(writer, base);
-    writeRuns(writer, base, runs);
+    writeSpans(writer, base, spans);
     writeValue(writer, machines);
     writer.u8(snapshot === undefined ? 0 : 1);
     if (snapshot === undefined) return;
@@ -66,10 +66,10 @@ const located: MessageCodec<Located> = {
   read(reader) {
     const vid = reader.varuint();
     const base = readViewstamp(reader);
-    const runs = readRuns(reader, base);
+    const spans = readSpans(reader, base);
     const machines = parse(able, readValue(reader), "located");
     const snapshot = reader.flag() ? { at: readViewstamp(reader), next: reader.varuint() } : undefined;
-    return { type: "located", vid, base, runs, snapshot, able: machines };
+    return { type: "located", vid, base, spans, snapshot, able: machines };
   },
 };
 

@@ -9,12 +9,12 @@
 import { LazyEntry } from "../../protocol/codec/lazy-entry.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { assert } from "../../protocol/errors.ts";
-import type { Run } from "../../protocol/messages.ts";
+import type { Span } from "../../protocol/messages.ts";
 import { sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import { PagedList } from "../../util/paged-list.ts";
 import { PACK_ENTRIES, PackedEntries } from "./packed-entries.ts";
 
-interface OpenRun {
+interface OpenSpan {
   readonly vid: number;
   lastSeqno: number;
 }
@@ -26,13 +26,13 @@ export class Log {
   /** The entries through this seqno have been considered for packing. */
   #packedThrough = 0;
   /** Ascending in both fields; covers the entries after `base`. */
-  #runs: OpenRun[];
+  #spans: OpenSpan[];
 
   /** Does not visit every entry, because a log can be very long. */
   constructor(base: Viewstamp, entries: readonly Entry[]) {
     this.#base = base;
     this.#entries = new PagedList<Entry | PackedEntries>(entries);
-    this.#runs = runsOf(base, entries);
+    this.#spans = spansOf(base, entries);
     const [first, last] = [entries[0]?.seqno ?? this.end + 1, entries.at(-1)?.seqno ?? this.end];
     assert(first === base.seqno + 1 && last === this.end, "a log's entries follow its base");
   }
@@ -52,8 +52,8 @@ export class Log {
     return entry === undefined ? this.#base : { vid: entry.vid, seqno: entry.seqno };
   }
 
-  get runs(): readonly Run[] {
-    return this.#runs.map(({ vid, lastSeqno }) => ({ vid, lastSeqno }));
+  get spans(): readonly Span[] {
+    return this.#spans.map(({ vid, lastSeqno }) => ({ vid, lastSeqno }));
   }
 
   /** The view that created the entry at `seqno`, or `undefined` if the log does not contain it. */
@@ -117,17 +117,17 @@ export class Log {
 
   append(entries: readonly Entry[]): void {
     let { end } = this;
-    let run = this.#runs.at(-1);
+    let span = this.#spans.at(-1);
     for (const entry of entries) {
       assert(entry.seqno === end + 1, "an entry follows the log's end");
-      assert(run === undefined || run.vid <= entry.vid, "views never fall along a log");
+      assert(span === undefined || span.vid <= entry.vid, "views never fall along a log");
       this.#entries.push(entry);
       end++;
-      if (run?.vid === entry.vid) {
-        run.lastSeqno = end;
+      if (span?.vid === entry.vid) {
+        span.lastSeqno = end;
       } else {
-        run = { vid: entry.vid, lastSeqno: end };
-        this.#runs.push(run);
+        span = { vid: entry.vid, lastSeqno: end };
+        this.#spans.push(span);
       }
     }
   }
@@ -136,10 +136,10 @@ export class Log {
   truncate(seqno: number): void {
     assert(seqno >= this.#base.seqno, "what a snapshot covers is never dropped");
     this.#entries.keepFirst(seqno - this.#base.seqno);
-    while ((this.#runs.at(-1)?.lastSeqno ?? 0) > seqno) {
-      const run = this.#runs.pop() as Run;
-      const before = this.#runs.at(-1)?.lastSeqno ?? this.#base.seqno;
-      if (before < seqno) this.#runs.push({ vid: run.vid, lastSeqno: seqno });
+    while ((this.#spans.at(-1)?.lastSeqno ?? 0) > seqno) {
+      const span = this.#spans.pop() as Span;
+      const before = this.#spans.at(-1)?.lastSeqno ?? this.#base.seqno;
+      if (before < seqno) this.#spans.push({ vid: span.vid, lastSeqno: seqno });
     }
   }
 
@@ -148,7 +148,7 @@ export class Log {
     const dropped = this.contains(at) ? at.seqno - this.#base.seqno : this.#entries.length;
     const retainsAny = dropped < this.#entries.length;
     this.#entries.dropFirst(dropped);
-    this.#runs = retainsAny ? this.#runs.filter((run) => run.lastSeqno > at.seqno) : [];
+    this.#spans = retainsAny ? this.#spans.filter((span) => span.lastSeqno > at.seqno) : [];
     this.#base = at;
   }
 
@@ -156,14 +156,14 @@ export class Log {
    * The last viewstamp that this log shares with a log of the given shape. Two logs that share a viewstamp agree on
    * everything before it. Only one primary appends in a view, so runs of the same view begin at the same seqno.
    */
-  lastCommon(base: Viewstamp, runs: readonly Run[]): Viewstamp | undefined {
-    for (let index = runs.length - 1; index >= 0; index--) {
-      const run = runs[index] as Run;
-      const first = (runs[index - 1]?.lastSeqno ?? base.seqno) + 1;
-      const own = this.#runs.findLast((candidate) => candidate.vid === run.vid);
-      const seqno = Math.min(run.lastSeqno, own?.lastSeqno ?? 0);
-      if (seqno >= first && this.vidAt(seqno) === run.vid) return { vid: run.vid, seqno };
-      if (this.#base.vid === run.vid && this.#base.seqno >= first && this.#base.seqno <= run.lastSeqno) {
+  lastCommon(base: Viewstamp, spans: readonly Span[]): Viewstamp | undefined {
+    for (let index = spans.length - 1; index >= 0; index--) {
+      const span = spans[index] as Span;
+      const first = (spans[index - 1]?.lastSeqno ?? base.seqno) + 1;
+      const own = this.#spans.findLast((candidate) => candidate.vid === span.vid);
+      const seqno = Math.min(span.lastSeqno, own?.lastSeqno ?? 0);
+      if (seqno >= first && this.vidAt(seqno) === span.vid) return { vid: span.vid, seqno };
+      if (this.#base.vid === span.vid && this.#base.seqno >= first && this.#base.seqno <= span.lastSeqno) {
         return this.#base;
       }
     }
@@ -172,8 +172,8 @@ export class Log {
 }
 
 /** Views never decrease along a log, so a binary search finds the end of each span. */
-function runsOf(base: Viewstamp, entries: readonly Entry[]): OpenRun[] {
-  const runs: OpenRun[] = [];
+function spansOf(base: Viewstamp, entries: readonly Entry[]): OpenSpan[] {
+  const spans: OpenSpan[] = [];
   for (let from = 0; from < entries.length;) {
     const { vid } = entries[from] as Entry;
     let end = entries.length;
@@ -182,8 +182,8 @@ function runsOf(base: Viewstamp, entries: readonly Entry[]): OpenRun[] {
       if ((entries[middle] as Entry).vid > vid) end = middle;
       else low = middle + 1;
     }
-    runs.push({ vid, lastSeqno: base.seqno + end });
+    spans.push({ vid, lastSeqno: base.seqno + end });
     from = end;
   }
-  return runs;
+  return spans;
 }

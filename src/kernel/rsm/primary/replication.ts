@@ -85,7 +85,7 @@ export class Replication {
       return;
     }
     if (!this.#learners.canFollow(progress, log.end)) return this.#learners.refuseOldBuild(progress, log.end);
-    const common = log.lastCommon(message.base, message.runs);
+    const common = log.lastCommon(message.base, message.spans);
     if (common !== undefined && common.seqno >= log.base.seqno && this.#learners.canFollow(progress, common.seqno)) {
       progress.becomeReplicating(common.seqno + 1);
     } else if (!this.#learners.canFollow(progress, snapshots.newest?.at.seqno ?? 0)) {
@@ -106,9 +106,9 @@ export class Replication {
    * Whether a member has entries that this primary must once have had: compacted entries, which are always committed,
    * or entries of this view. Then the primary's disk has rolled back, and replicating its log would spread the loss.
    */
-  #hasLostEntries({ base, runs }: Located): boolean {
+  #hasLostEntries({ base, spans }: Located): boolean {
     const { end } = this.#node.log;
-    const last = runs.at(-1);
+    const last = spans.at(-1);
     return base.seqno > end || (last?.vid === this.#led.view.vid && last.lastSeqno > end);
   }
 

@@ -9,7 +9,7 @@
 
 import type { Entry } from "../../protocol/entry.ts";
 import type { ObservedMachine } from "../../protocol/machine.ts";
-import { type Divergence, type HashRun, MAX_SUSPECTS, type SeqnoRange } from "../../protocol/results.ts";
+import { type Divergence, type HashSeries, MAX_SUSPECTS, type SeqnoRange } from "../../protocol/results.ts";
 import { loggedCall } from "../../protocol/subject.ts";
 import type { ReplicatedLog } from "../log/replicated-log.ts";
 
@@ -24,11 +24,11 @@ interface Suspect {
 /** The entries between the last hash that matched and the first that did not. It outlasts the repair of the state. */
 export class Suspects {
   /** This replica's hashes. The first is from before the first suspect. */
-  readonly #own: HashRun;
+  readonly #own: HashSeries;
   /** By log index; an entry that a snapshot has replaced is missing. */
   readonly #entries: Map<number, Suspect> = new Map();
 
-  constructor(own: HashRun, log: ReplicatedLog, machine: ObservedMachine) {
+  constructor(own: HashSeries, log: ReplicatedLog, machine: ObservedMachine) {
     this.#own = own;
     const { from, through } = this.range;
     for (let seqno = Math.max(from, log.base.seqno) + 1; seqno <= through; seqno++)
@@ -48,7 +48,7 @@ export class Suspects {
   }
 
   /** `undefined` unless the served hashes match at one index, and differ at the next. */
-  culprit(served: HashRun): Finding | undefined {
+  culprit(served: HashSeries): Finding | undefined {
     for (const [seqno, { name }] of this.#entries) {
       const [before, after] = [hashAt(served, seqno - 1), hashAt(served, seqno)];
       if (before === hashAt(this.#own, seqno - 1) && after !== undefined && after !== hashAt(this.#own, seqno))
@@ -58,7 +58,7 @@ export class Suspects {
   }
 }
 
-export function hashAt({ from, hashes }: HashRun, seqno: number): number | undefined {
+export function hashAt({ from, hashes }: HashSeries, seqno: number): number | undefined {
   return hashes[seqno - from];
 }
 

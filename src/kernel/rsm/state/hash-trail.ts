@@ -3,7 +3,7 @@
  * this history their hashes can still be compared at the same index.
  * @module
  */
-import type { HashRun, SeqnoRange } from "../../protocol/results.ts";
+import type { HashSeries, SeqnoRange } from "../../protocol/results.ts";
 
 const LENGTH = 4096;
 
@@ -39,7 +39,7 @@ export class HashTrail {
   }
 
   /** The part of the range that is retained. */
-  within(range: SeqnoRange): HashRun {
+  within(range: SeqnoRange): HashSeries {
     const from = Math.max(range.from, this.#first, this.#last - LENGTH + 1);
     const length = Math.max(0, Math.min(range.through, this.#last) - from + 1);
     return { from, hashes: Array.from({ length }, (_, at) => this.at(from + at)!) };

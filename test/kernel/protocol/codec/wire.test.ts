@@ -301,16 +301,16 @@ logs("have consecutive entries of views and times that never fall", () => {
   assert.match(refusedInvoke({ vid: 2 }), "view 2 sends an entry of view 3");
 });
 
-logs("have runs that ascend", () => {
+logs("have spans that ascend", () => {
   const refuse = (hex: string) =>
     badMessageOf(() => decodePeerFrame(Uint8Array.from(hex.match(/../g)!, (pair) => Number.parseInt(pair, 16))));
   assert.match(refuse("010800000007" + "03" + "0104" + "01" + "0100" + "00" + "00"), "an empty run");
-  assert.match(refuse("010800000009" + "03" + "0104" + "02" + "0101" + "0001" + "00"), "two runs of view 2");
+  assert.match(refuse("010800000009" + "03" + "0104" + "02" + "0101" + "0001" + "00"), "two spans of view 2");
 });
 
 logs("of a hundred thousand views still fit in a frame", () => {
-  const runs = Array.from({ length: 100_000 }, (_, index) => ({ vid: index + 1, lastSeqno: (index + 1) * 100 }));
-  const place = { base: { vid: 0, seqno: 0 }, runs, snapshot: undefined, able: [] };
+  const spans = Array.from({ length: 100_000 }, (_, index) => ({ vid: index + 1, lastSeqno: (index + 1) * 100 }));
+  const place = { base: { vid: 0, seqno: 0 }, spans, snapshot: undefined, able: [] };
   const located: PeerMessage = { type: "located", vid: 1, ...place };
   assert.is(encodePeerFrames([located]).length, 1);
 });

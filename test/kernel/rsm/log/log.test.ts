@@ -17,8 +17,8 @@ function logOf(vids: string, base: Viewstamp = ORIGIN): Log {
 
 /** `"2.5 | 2x7 3x9"`: the base, then each run's view and last place. */
 function shape(log: Log): string {
-  const runs = log.runs.map(({ vid, lastSeqno }) => `${vid}x${lastSeqno}`);
-  return `${log.base.vid}.${log.base.seqno} | ${runs.join(" ")}`;
+  const spans = log.spans.map(({ vid, lastSeqno }) => `${vid}x${lastSeqno}`);
+  return `${log.base.vid}.${log.base.seqno} | ${spans.join(" ")}`;
 }
 
 function isBroken(run: () => void): void {
@@ -33,11 +33,11 @@ test("entries of one view are one run", () => {
   assert.equal(log.last, { vid: 4, seqno: 5 });
 });
 
-test("runs that were returned are not changed by later appends", () => {
+test("spans that were returned are not changed by later appends", () => {
   const log = logOf("1 1");
-  const { runs } = log;
+  const { spans } = log;
   log.append(entriesOf("1", 2));
-  assert.equal(runs, [{ vid: 1, lastSeqno: 2 }]);
+  assert.equal(spans, [{ vid: 1, lastSeqno: 2 }]);
 });
 
 test("an entry must follow the last one, and view ids never decrease", () => {
@@ -46,7 +46,7 @@ test("an entry must follow the last one, and view ids never decrease", () => {
   isBroken(() => logOf("1 2").append([entryAt(3, 1)]));
 });
 
-test("truncation shortens runs, and appends continue from the cut", () => {
+test("truncation shortens spans, and appends continue from the cut", () => {
   const log = logOf("1 1 2 2 2 3");
   log.truncate(4);
   assert.is(shape(log), "0.0 | 1x2 2x4");
@@ -113,8 +113,8 @@ test("a slice ends near the byte limit, but is never empty before the end", () =
 
 test("logs that diverge in their views share the prefix before that", () => {
   const common = (own: string, other: string): Viewstamp | undefined => {
-    const { base, runs } = logOf(other);
-    return logOf(own).lastCommon(base, runs);
+    const { base, spans } = logOf(other);
+    return logOf(own).lastCommon(base, spans);
   };
   assert.equal(common("1 1 2", "1 1 2"), { vid: 2, seqno: 3 });
   assert.equal(common("1 1 3", "1 1 2 2"), { vid: 1, seqno: 2 });
@@ -127,18 +127,18 @@ test("logs that diverge in their views share the prefix before that", () => {
 test("logs that compaction has left without overlap have no common position", () => {
   const early = logOf("1 1");
   const late = logOf("3", { vid: 2, seqno: 8 });
-  assert.is(late.lastCommon(early.base, early.runs), undefined);
-  assert.is(early.lastCommon(late.base, late.runs), undefined);
+  assert.is(late.lastCommon(early.base, early.spans), undefined);
+  assert.is(early.lastCommon(late.base, late.spans), undefined);
 });
 
 test("a snapshot's viewstamp is a common position if the other log contains it", () => {
   const whole = logOf("1 1 2 2");
   const cut = logOf("2", { vid: 2, seqno: 3 });
-  assert.equal(whole.lastCommon(cut.base, cut.runs), { vid: 2, seqno: 4 });
-  assert.equal(cut.lastCommon(whole.base, whole.runs), { vid: 2, seqno: 4 });
+  assert.equal(whole.lastCommon(cut.base, cut.spans), { vid: 2, seqno: 4 });
+  assert.equal(cut.lastCommon(whole.base, whole.spans), { vid: 2, seqno: 4 });
   const bare = logOf("", { vid: 1, seqno: 2 });
-  assert.equal(bare.lastCommon(whole.base, whole.runs), { vid: 1, seqno: 2 });
-  assert.equal(whole.lastCommon(bare.base, bare.runs), { vid: 1, seqno: 2 });
+  assert.equal(bare.lastCommon(whole.base, whole.spans), { vid: 1, seqno: 2 });
+  assert.equal(whole.lastCommon(bare.base, bare.spans), { vid: 1, seqno: 2 });
 });
 
 type Act =
@@ -178,11 +178,11 @@ class NaiveLog {
   }
 
   get shape(): string {
-    const runs: string[] = [];
+    const spans: string[] = [];
     this.vids.forEach((vid, index) => {
-      if (this.vids[index + 1] !== vid) runs.push(`${vid}x${this.base.seqno + index + 1}`);
+      if (this.vids[index + 1] !== vid) spans.push(`${vid}x${this.base.seqno + index + 1}`);
     });
-    return `${this.base.vid}.${this.base.seqno} | ${runs.join(" ")}`;
+    return `${this.base.vid}.${this.base.seqno} | ${spans.join(" ")}`;
   }
 }
 
@@ -291,8 +291,8 @@ function naiveCommon(one: NaiveLog, two: NaiveLog): Viewstamp | undefined {
 test("the last common position of two logs matches a linear search", async () => {
   await fc.assert(
     fc.property(anyTwoLogs, ([one, two]) => {
-      const { base, runs } = realLog(two);
-      assert.equal(realLog(one).lastCommon(base, runs), naiveCommon(one, two));
+      const { base, spans } = realLog(two);
+      assert.equal(realLog(one).lastCommon(base, spans), naiveCommon(one, two));
     }),
     { numRuns: sample(750, 3000) },
   );
