@@ -7,11 +7,11 @@ import type { Change, Query } from "../../protocol/client-messages.ts";
 import { Queue } from "../../util/queue.ts";
 import { LateAnswers } from "../connection/late-answers.ts";
 import type { ClientLink } from "../connection/link.ts";
-import type { Call, Holder } from "./call.ts";
+import type { Call, WaitingPlace } from "./call.ts";
 
 export type Asked = Query | Change;
 
-class Question implements Holder {
+class Question implements WaitingPlace {
   readonly message: Asked;
   readonly call: Call;
   /** Whether any node may answer, and not only the primary. */
@@ -72,7 +72,7 @@ export class Questions {
 
   add(message: Asked, call: Call): void {
     const question = new Question(message, call, this);
-    call.holder = question;
+    call.waitsIn = question;
     this.#all.set(message.xid, question);
     (question.isLocal ? this.#forAny : this.#forPrimary).push(question);
   }

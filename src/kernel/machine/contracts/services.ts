@@ -59,10 +59,10 @@ export interface Outboxes {
 
 /**
  * What a full queue does to a step. A `command` gets an error. An `undoableTick` is refused as a whole, and a
- * `lastingTick` adds its jobs all the same, because it would keep its changes and lose its jobs. A `heldTick`, of the
+ * `lastingTick` adds its jobs all the same, because it would keep its changes and lose its jobs. A `postponedTick`, of the
  * feature levels before `triedTicks`, does not run while any of its machine's queues is full.
  */
-export type OutboxStep = "command" | "undoableTick" | "lastingTick" | "heldTick";
+export type OutboxStep = "command" | "undoableTick" | "lastingTick" | "postponedTick";
 
 /** Collects the calls of `ctx.addJob` in one step. */
 export interface Outbox {
