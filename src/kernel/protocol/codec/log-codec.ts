@@ -45,7 +45,7 @@ export function mustFollow(before: Viewstamp & { readonly time?: number }, entry
   if (time < (before.time ?? 0)) throw badMessage(`entry ${seqno} is earlier than the one before it`);
 }
 
-/** Runs are delta-encoded, so that a log of many short views stays far below the size of a frame. */
+/** Spans are delta-encoded, so that a log of many short views stays far below the size of a frame. */
 export function writeSpans(writer: Writer, base: Viewstamp, spans: readonly Span[]): void {
   writer.varuint(spans.length);
   let before: Span = { vid: base.vid, lastSeqno: base.seqno };
@@ -56,14 +56,14 @@ export function writeSpans(writer: Writer, base: Viewstamp, spans: readonly Span
   }
 }
 
-/** Checks that no run is empty and that the views increase. */
+/** Checks that no span is empty and that the views increase. */
 export function readSpans(reader: Reader, base: Viewstamp): Span[] {
   const spans: Span[] = [];
   let before: Span = { vid: base.vid, lastSeqno: base.seqno };
   for (let left = reader.count(2); left > 0; left--) {
     const vid = before.vid + reader.varuint();
     const lastSeqno = before.lastSeqno + reader.varuint();
-    if (!Number.isSafeInteger(vid) || !Number.isSafeInteger(lastSeqno)) throw badMessage("a run beyond 2^53 - 1");
+    if (!Number.isSafeInteger(vid) || !Number.isSafeInteger(lastSeqno)) throw badMessage("a span beyond 2^53 - 1");
     if (lastSeqno === before.lastSeqno) throw badMessage(`an empty span of view ${vid}`);
     if (vid === before.vid && spans.length > 0) throw badMessage(`two spans of view ${vid}`);
     before = { vid, lastSeqno };

@@ -154,7 +154,7 @@ export class Log {
 
   /**
    * The last viewstamp that this log shares with a log of the given shape. Two logs that share a viewstamp agree on
-   * everything before it. Only one primary appends in a view, so runs of the same view begin at the same seqno.
+   * everything before it. Only one primary appends in a view, so spans of the same view begin at the same seqno.
    */
   lastCommon(base: Viewstamp, spans: readonly Span[]): Viewstamp | undefined {
     for (let index = spans.length - 1; index >= 0; index--) {

@@ -304,7 +304,7 @@ logs("have consecutive entries of views and times that never fall", () => {
 logs("have spans that ascend", () => {
   const refuse = (hex: string) =>
     badMessageOf(() => decodePeerFrame(Uint8Array.from(hex.match(/../g)!, (pair) => Number.parseInt(pair, 16))));
-  assert.match(refuse("010800000007" + "03" + "0104" + "01" + "0100" + "00" + "00"), "an empty run");
+  assert.match(refuse("010800000007" + "03" + "0104" + "01" + "0100" + "00" + "00"), "an empty span");
   assert.match(refuse("010800000009" + "03" + "0104" + "02" + "0101" + "0001" + "00"), "two spans of view 2");
 });
 
