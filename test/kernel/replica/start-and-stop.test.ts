@@ -407,7 +407,7 @@ test("a storage that was opened ahead is opened again only after a quarantine", 
   createDriver(stage.setup, () => {}, opened);
   await stage.clock.advance(20);
   assert.equal([stage.disk.calls, stage.lives.length], [["open"], 1]);
-  assert.throws(() => opened.durable, /no run has taken it/);
+  assert.throws(() => opened.durable, /no node has taken its data/);
   stage.core.answer = ({ type }) =>
     type === "tick" && stage.lives.length === 1 ? [{ type: "quarantine", reason: "it lacks entry 4" }] : [];
   await stage.clock.advance(1000);
