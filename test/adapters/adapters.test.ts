@@ -135,6 +135,15 @@ test("express-rate-limit: a store without a prefix, or for a second limiter, is 
   assert.is(await store.get("ada"), undefined);
 });
 
+test("keyv: long bytes stay bytes, and a long text that UTF-8 cannot hold is refused", async () => {
+  await using cluster = await startCluster({ nodes: 1, machine: kv });
+  const store = keyvStore(await cluster.connect());
+  await store.set("k", new Uint8Array(100_000).fill(120));
+  assert.instance(await store.get("k"), Uint8Array);
+  assert.is(await store.set("k", `${"x".repeat(70_000)}\ud800`).catch(({ code }) => code), "InvalidInput");
+  assert.is(await store.get("k"), undefined);
+});
+
 for (const [version, Keyv] of Object.entries({ 5: Keyv5, 6: Keyv6 })) {
   test(`keyv ${version}: namespaces stay apart over several pages, and the cluster gets the TTL`, async () => {
     await using cluster = await startCluster({ nodes: 1, machine: kv });
@@ -161,13 +170,16 @@ for (const [version, Keyv] of Object.entries({ 5: Keyv5, 6: Keyv6 })) {
     const cache = new Keyv({ store: keyvStore(await cluster.connect()) });
     const errors = [];
     cache.on("error", (error) => errors.push(error));
-    const [fits, tooLarge] = ["x".repeat(65_000), "x".repeat(65_537)];
-    await cache.set("page", fits);
-    assert.is(await cache.get("page"), fits);
+    const tooLarge = "x".repeat(128 * 1024);
+    for (const fits of ["€".repeat(65_000), "x".repeat(65_537), `${"x".repeat(131_000)}é😀`]) {
+      assert.is(await cache.set("page", fits), true);
+      assert.ok((await cache.get("page")) === fits, `${fits.length} characters are read`);
+      assert.ok((await Array.fromAsync(cache.iterator()))[0][1] === fits, `${fits.length} characters are listed`);
+    }
 
     assert.is(await cache.set("page", tooLarge), false);
     assert.is(errors[0].code, "InvalidInput");
-    assert.match(errors[0].message, "the limit is 65536");
+    assert.match(errors[0].message, "exceeds 128 KiB");
     assert.is(await cache.get("page"), undefined);
 
     await Promise.all([cache.set("page", "earlier"), cache.set("page", tooLarge)]);

@@ -78,7 +78,9 @@ const CLAIMS = {
     says`| probeMs | ${webSocket("probeMs")} |`,
     says`| idleTimeoutMs | ${webSocket("idleTimeoutMs")} |`,
   ],
-  "guides/adapters": [says`A value may have ${kv("MAX_VALUE_BYTES") / 2} characters`],
+  "guides/adapters": [
+    says`A value may have ${kv("MAX_VALUE_BYTES") / 2} characters, …under ${kv("MAX_VALUE_BYTES")} as`,
+  ],
   "reference/client": [says`It has 1 to ${src("kernel/protocol/subject")("MAX_SUBJECT_LENGTH")} characters`],
   "reference/kv": [
     says`Any string of up to ${kv("MAX_KEY_LENGTH")} characters`,

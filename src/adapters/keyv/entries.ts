@@ -7,7 +7,8 @@ import type { CallsOf } from "../../kernel/client/connect.ts";
 import type { CallOptions } from "../../kernel/client/contract.ts";
 import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { KvDelete, KvEntry, KvValue, KvVersioned, kv } from "../../services/kv/machine.ts";
-import { MAX_KEY_LENGTH, MAX_VALUE_BYTES, weightOf } from "../../services/kv/values.ts";
+import { MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../../services/kv/values.ts";
+import { givenForm, isTooLarge, storedForm } from "./long-text.ts";
 import { type Throttle, throttleOf } from "./throttle.ts";
 
 type Calls = CallsOf<typeof kv>;
@@ -46,20 +47,21 @@ export class Entries {
     await this.#deletes.get(key);
     // The old keys are asked for first, so that a value that a concurrent `set` moves is found in one of the places.
     const [[old], current] = await Promise.all([this.#readOld(oldKeys), this.#read(key)]);
-    return (current ?? old)?.value;
+    const found = current ?? old;
+    return found && givenForm(found.value);
   }
 
   set(keys: Keys, value: KvValue, ttlMs: number | undefined): Promise<void> {
-    const isTooLarge = (typeof value === "string" || value instanceof Uint8Array) && weightOf(value) > MAX_VALUE_BYTES;
-    return isTooLarge ? this.#refuse(keys, value) : this.#write((options) => this.#set(keys, value, ttlMs, options));
+    const stored = storedForm(value);
+    if (isTooLarge(stored)) return this.#refuse(keys);
+    return this.#write((options) => this.#set(keys, stored, ttlMs, options));
   }
 
   /** No repeat of such a `set` can succeed, so a cache would serve the outdated value for as long as it lasts. */
-  async #refuse(keys: Keys, value: KvValue): Promise<never> {
+  async #refuse(keys: Keys): Promise<never> {
     await this.delete(keys);
-    const [max, unit] = typeof value === "string" ? [MAX_VALUE_BYTES / 2, "characters"] : [MAX_VALUE_BYTES, "bytes"];
-    const text = `the serialized value has ${value.length} ${unit}, and the limit is ${max}`;
-    throw new ViewstampError("InvalidInput", `${text}; the key's outdated value was deleted`);
+    const text = `the serialized value exceeds ${MAX_VALUE_BYTES / 1024} KiB, so the key's outdated value was deleted`;
+    throw new ViewstampError("InvalidInput", text);
   }
 
   async #set([key, ...oldKeys]: Keys, value: KvValue, ttlMs: number | undefined, options: Options): Promise<void> {
@@ -102,9 +104,9 @@ export class Entries {
   async *list(layout: Layout): AsyncGenerator<[string, KvValue]> {
     const { prefix, oldPrefix = "" } = layout;
     for await (const page of this.#pages(prefix))
-      for (const { key, value } of page) yield [key.slice(prefix.length), value];
+      for (const { key, value } of page) yield [key.slice(prefix.length), givenForm(value)];
     for await (const page of this.#oldPages(layout)) {
-      const entries = page.map(({ key, value }): [string, KvValue] => [key.slice(oldPrefix.length), value]);
+      const entries = page.map(({ key, value }): [string, KvValue] => [key.slice(oldPrefix.length), givenForm(value)]);
       const current = await Promise.all(entries.map(([key]) => this.#read(prefix + key)));
       yield* entries.filter((_, at) => current[at] === undefined);
     }
