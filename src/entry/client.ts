@@ -13,20 +13,12 @@
  */
 
 import { webSocketDialer } from "../../transports/websocket/dialer.ts";
-import {
-  type ClientMembers,
-  connectByName,
-  connectClient,
-  type MachineClient,
-  type MachineClientOptions,
-  type MachinesClient,
-} from "../kernel/client/connect.ts";
+import { connectTyped } from "../hosting/setup/typed-client.ts";
+import type { ClientMembers, MachineClient, MachinesClient } from "../kernel/client/connect.ts";
 import type { NamedMachine } from "../kernel/client/named-machine.ts";
-import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../kernel/client/options.ts";
+import type { ClientTuning, ClusterAddresses } from "../kernel/client/options.ts";
 import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
-import { refuseUnknown } from "../kernel/protocol/option-checks.ts";
 import type { Transport } from "../kernel/protocol/transport.ts";
-import { systemEnvironment, warn } from "../kernel/time/environment.ts";
 import { CLIENT_SERVICES } from "../services/app/services.ts";
 
 /** The options that every form of `connect` takes. */
@@ -51,8 +43,6 @@ export interface ConnectManyOptions<Of extends readonly AnyMachine[]> extends Cl
   /** The definitions of the machines that this client calls. The replicas may run more. */
   readonly machines: Of;
 }
-
-const optionNames: readonly string[] = ["cluster", "machine", "machines", "transport", ...TUNING_NAMES];
 
 /**
  * Connects to a cluster, and resolves once a node has accepted the client, or at once with `lazy`. The client finds the
@@ -84,20 +74,8 @@ export function connect<Of extends AnyMachine>(options: ConnectByNameOptions<Of>
 export function connect<const Of extends readonly AnyMachine[]>(
   options: ConnectManyOptions<Of>,
 ): Promise<MachinesClient<Of>>;
-export async function connect(options: ClusterConnection): Promise<ClientMembers> {
-  const { machine } = Object(options);
-  const isByName = typeof machine === "string";
-  refuseUnknown(options, isByName ? [...optionNames, "version", "queries"] : optionNames, "connect");
-  const complete = {
-    ...options,
-    transport: options.transport ?? webSocketDialer(),
-    environment: systemEnvironment,
-    services: CLIENT_SERVICES,
-    warn,
-  };
-  return isByName
-    ? connectByName({ ...complete, machine })
-    : connectClient(complete as MachineClientOptions<AnyMachine>);
+export function connect(options: ClusterConnection): Promise<ClientMembers> {
+  return connectTyped(options, webSocketDialer, CLIENT_SERVICES);
 }
 
 export { type CheckedController, checkedController } from "../kernel/client/checked-signal.ts";

@@ -1,12 +1,9 @@
 // A cluster of counters. This file imports only the kernel and the memory transport.
 import * as v from "valibot";
+import { command, connect, defineMachine, memoryStorage, query, startReplica } from "../../src/entry/kernel.ts";
 import { downloadState } from "../../src/kernel/client/admin/backup.ts";
-import { connectClient } from "../../src/kernel/client/connect.ts";
-import { command, defineMachine, query } from "../../src/kernel/machine/definitions/define.ts";
-import { launch } from "../../src/kernel/replica/launch.ts";
-import { memoryStorage } from "../../src/kernel/storage/memory.ts";
 import { systemEnvironment } from "../../src/kernel/time/environment.ts";
-import { memory, memoryNetwork } from "../../transports/memory.ts";
+import { memory } from "../../transports/memory.ts";
 
 export { systemEnvironment };
 
@@ -26,19 +23,18 @@ export const counterBy = (step: number) =>
   });
 
 export async function startCounters(steps: Record<string, number>, options: object = {}) {
-  const network = memoryNetwork();
+  const transport = memory();
   const cluster = Object.fromEntries(Object.keys(steps).map((id) => [id, `memory://${id}`]));
   const replicas = await Promise.all(
     Object.entries(steps).map(([id, step]) => {
-      const own = { id, cluster, machine: counterBy(step), storage: memoryStorage(), transport: memory(network) };
-      return launch({ ...own, ...options });
+      const own = { id, cluster, machine: counterBy(step), storage: memoryStorage(), transport };
+      return startReplica({ ...own, ...options });
     }),
   );
-  const client = await connectClient({
+  const client = await connect({
     cluster: Object.values(cluster),
     machine: counterBy(1),
-    transport: memory(network),
-    environment: systemEnvironment,
+    transport,
     timeoutMs: TIMEOUT_MS,
   });
   return {
@@ -46,7 +42,7 @@ export async function startCounters(steps: Record<string, number>, options: obje
     client,
     async backup() {
       const chunks: Uint8Array[] = [];
-      const reach = { cluster: Object.values(cluster), transport: memory(network), environment: systemEnvironment };
+      const reach = { cluster: Object.values(cluster), transport, environment: systemEnvironment };
       const { at } = await downloadState({
         ...reach,
         timeoutMs: TIMEOUT_MS,

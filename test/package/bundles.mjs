@@ -32,6 +32,7 @@ const clients = [
   'export * from "viewstamp/jobs";',
   'export * from "viewstamp/edge";',
   'export { connect, defineMachine, ViewstampError } from "viewstamp";',
+  'export { connect, defineMachine, ViewstampError } from "viewstamp/kernel";',
 ];
 // On Node, `webSocket()` can listen, so it brings the listener along.
 const browserClients = [...clients, 'export * from "viewstamp/transports/websocket";'];

@@ -7,6 +7,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, sep } from "node:path";
 import { replicated } from "../../kernel/machine/replicated.ts";
+import { kernelMachine } from "../../kernel/machine/system.ts";
 import { withoutSystem } from "../../kernel/protocol/machine-versions.ts";
 import { CORE_DEFAULTS } from "../../kernel/protocol/options.ts";
 import { Corruption } from "../../kernel/storage/errors.ts";
@@ -140,7 +141,7 @@ async function sourceOf(args: Arguments, terminal: Terminal): Promise<CopyState>
   const stopped = await stoppedDirectory(args);
   if (stopped === undefined) return runningState(backupSourceOf(await withDirectory(args, terminal)));
   const maxReplyBytes = args.integer("max-body-bytes", CORE_DEFAULTS.maxBodyBytes);
-  const machine = replicated(withSystem(await machinesOf(args, "all")), { maxReplyBytes });
+  const machine = replicated([...withSystem(await machinesOf(args, "all")), kernelMachine()], { maxReplyBytes });
   return await stoppedState(stopped, machine, (text) => terminal.message(`viewstamp: ${text}`));
 }
 

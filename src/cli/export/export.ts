@@ -6,7 +6,8 @@ import { dirname, resolve } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { chainOf } from "../../kernel/machine/definitions/chain.ts";
 import { type Restorable, SnapshotRestoration } from "../../kernel/machine/snapshot.ts";
-import { SYSTEM_MACHINE, withoutSystem } from "../../kernel/protocol/machine-versions.ts";
+import { kernelMachine } from "../../kernel/machine/system.ts";
+import { withoutSystem } from "../../kernel/protocol/machine-versions.ts";
 import { StateRestoration } from "../../kernel/rsm/state/state-chunks.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
 import { runAsync } from "../../kernel/storage/steps.ts";
@@ -104,7 +105,10 @@ async function readState(
 ): Promise<ReturnType<StateRestoration["finish"]>> {
   const supported = [
     ...withoutSystem(backup.info.machines).map(({ name, version }) => ({ name, versions: [version] })),
-    { name: SYSTEM_MACHINE, versions: chainOf(systemOfServices()).map(({ version }) => version) },
+    ...[kernelMachine(), systemOfServices()].map((one) => ({
+      name: one.name,
+      versions: chainOf(one).map(({ version }) => version),
+    })),
   ];
   const machines = supported.map(({ name, versions }): Restorable => {
     const restoration: Restorable["restoration"] = () => {

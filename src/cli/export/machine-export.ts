@@ -8,7 +8,7 @@ import { isTablesFormat } from "../../kernel/machine/tables/table-state.ts";
 import { badMessage, Reader } from "../../kernel/protocol/codec/bytes.ts";
 import { decodeStored } from "../../kernel/protocol/codec/stored.ts";
 import { readValue } from "../../kernel/protocol/codec/values.ts";
-import { SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";
+import { KERNEL_MACHINE, SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";
 import type { Store } from "../../services/kv/state.ts";
 import { entriesIn } from "./key-survey.ts";
 import { entryCells, rowCells, type SqlTable, type SqlTables } from "./sql-tables.ts";
@@ -53,6 +53,7 @@ export class MachineExport implements Contents {
   }
 
   omissions(): string[] {
+    if (this.#name === KERNEL_MACHINE) return [];
     return (this.#contents ?? opaque(this.#name)).omissions();
   }
 }

@@ -17,6 +17,7 @@ import {
   SYSTEM_MACHINE,
   versionOf,
   versionsText,
+  withOneSystem,
   withoutSystem,
 } from "../../kernel/protocol/machine-versions.ts";
 import type { RecordedResult } from "../../kernel/protocol/results.ts";
@@ -149,7 +150,7 @@ function machinesGuessed({ found: { entries }, skip, machine }: SalvageOptions):
   if (skip === 0 || machine === undefined) return undefined;
   const called = versionsCalled(entries);
   const origin = called.has(SYSTEM_MACHINE)
-    ? machine.build.supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }))
+    ? withOneSystem(machine.build.supported).map(({ name, versions }) => ({ name, version: versions.at(-1)! }))
     : oldestOf(machine.build.supported).map(({ name, version }) => ({ name, version: called.get(name) ?? version }));
   const isAll = [...called.keys()].every((name) => origin.some((one) => one.name === name));
   return isAll ? { origin, promised: [] } : undefined;

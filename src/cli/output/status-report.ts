@@ -34,6 +34,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
   const head = [headline(report, style), ...reach(report), ...stuck, ...membership(report)];
   return [
     ...head,
+    ...kernel(report),
     ...machines(report),
     ...pending(report),
     "",
@@ -161,6 +162,11 @@ function machines({ nodes, primary, members }: ClusterReport): string[] {
     const couldAll = !isHeld(statuses, name) && members.every((id) => newer.some((one) => one.id === id));
     return [[`machine ${name}: version ${version}`, ...could].join(", "), ...(couldAll ? WHY_NOT_UPGRADED : [])];
   });
+}
+
+function kernel({ nodes, primary }: ClusterReport): string[] {
+  const level = nodes.find(({ status }) => status?.id === primary)?.status?.kernelLevel;
+  return level === undefined ? [] : ["the cluster runs only viewstamp/kernel"];
 }
 
 /** A machine is added once every member has it. */

@@ -8,18 +8,11 @@ import type { Host } from "../../kernel/replica/setup/host.ts";
 import type { ReplicaOptions } from "../../kernel/replica/setup/options.ts";
 import { setupOn } from "../../kernel/replica/setup/resolve.ts";
 import { assemble } from "../../services/assembly/machines.ts";
-import { deadBufferCollector } from "./dead-buffers.ts";
-import { heapLimitBytes, memoryLimitBytes } from "./heap-limit.ts";
 import type { Platform } from "./platform.ts";
-import { runtimeName } from "./runtime.ts";
+import { processFacts } from "./process-facts.ts";
 
 export function hostOf(platform: Platform): Host {
-  const { heapBytes = heapLimitBytes(), memoryBytes = memoryLimitBytes() } = platform;
-  const wrote = deadBufferCollector(memoryBytes);
-  const runtime = runtimeName();
-  // `node --watch` sets this variable for the program that it runs.
-  const isWatched = runtime.startsWith("node") && process.env["WATCH_REPORT_DEPENDENCIES"] !== undefined;
-  return { ...platform, assemble, defaultTransport: webSocket, heapBytes, memoryBytes, runtime, isWatched, wrote };
+  return { ...processFacts(platform), assemble, defaultTransport: webSocket };
 }
 
 /** @throws {ViewstampError} `InvalidOptions` */

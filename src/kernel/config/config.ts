@@ -7,7 +7,15 @@
 import type { Acceptor } from "../paxos/acceptor.ts";
 import { assert } from "../protocol/errors.ts";
 import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
-import { type Build, cannotRun, canRun, oldestOf, withoutPassive } from "../protocol/machine-versions.ts";
+import {
+  type Build,
+  cannotRun,
+  canRun,
+  KERNEL_MACHINE,
+  lacksServices,
+  oldestOf,
+  withoutPassive,
+} from "../protocol/machine-versions.ts";
 import type {
   Accept,
   Accepted,
@@ -106,7 +114,11 @@ export class Config {
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
     this.#build = { supported, releasedMachines };
-    this.#initial = withoutPassive(supported, passive);
+    // A full node creates a cluster of the kernel if another node lacks the services.
+    this.#initial = withoutPassive(
+      supported,
+      passive?.filter((name) => name !== KERNEL_MACHINE),
+    );
     // Data without a recorded origin predates machine upgrades, so its log begins with the oldest versions.
     this.#origin = durable.machines?.origin ?? (durable.view === undefined ? undefined : oldestOf(this.#initial));
     this.#recordedClusterId = durable.identity?.clusterId;
@@ -457,6 +469,8 @@ export class Config {
    * still start.
    */
   #joinCluster({ clusterId, origin, view }: Genesis): void {
+    if (lacksServices(this.#build.supported, origin))
+      throw cannotRun(this.#build, origin, "the other nodes belong to a cluster with");
     if (includesIdentity(view.members, this.self) && !canRun(this.#build.supported, origin)) {
       throw cannotRun(this.#build, origin, "this node is a member of a cluster whose log begins with");
     }

@@ -12,7 +12,7 @@
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import type { MachineVersion, SupportedVersions } from "../protocol/machine.ts";
-import { newestCommon, supportedVersionsText } from "../protocol/machine-versions.ts";
+import { lacksServices, newestCommon, supportedVersionsText, withOneSystem } from "../protocol/machine-versions.ts";
 import type { Genesis } from "../protocol/messages.ts";
 import {
   compareIds,
@@ -101,7 +101,12 @@ export class Bootstrap {
       id === this.#self.id ? [] : [this.#fresh.get(id)?.supported ?? []],
     );
     const common = newestCommon([own, ...others]);
-    if (common !== undefined) return common;
+    if (common !== undefined && [own, ...others].some((build) => lacksServices(build, common))) {
+      const text =
+        "one node uses viewstamp/kernel, which the release of another lacks: start all nodes with one release";
+      throw new ViewstampError("WrongMachine", text);
+    }
+    if (common !== undefined) return withOneSystem(common);
     const theirs = others.map(supportedVersionsText).join("; ");
     const text = `the nodes have no machine version in common: this node can run ${supportedVersionsText(own)}, the others ${theirs}`;
     throw new ViewstampError("WrongMachine", `${text}: start all nodes with the same machines`);

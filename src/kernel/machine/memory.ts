@@ -14,7 +14,7 @@ import {
   NOTHING_COUNTED,
   type Overhead,
 } from "../protocol/machine-memory.ts";
-import { featureLevel, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { featureLevel, KERNEL_MACHINE, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import type { MachineMemory, QuotaPolicy } from "../protocol/quota.ts";
 import type { SessionId } from "../protocol/session.ts";
 import type { PickHint } from "./contracts/hints.ts";
@@ -121,7 +121,7 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
   machines(): MemoryUse[] {
     return this.#router.running.flatMap(({ name: machine, account, state }) => {
       const bytes = account?.bytes(state) ?? this.#measuredBytes.get(machine);
-      return bytes === undefined ? [] : { machine, bytes };
+      return bytes === undefined || machine === KERNEL_MACHINE ? [] : { machine, bytes };
     });
   }
 

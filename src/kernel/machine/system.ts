@@ -5,11 +5,12 @@
  */
 
 import type { MachineVersion } from "../protocol/machine.ts";
-import { NEWEST_FEATURE_LEVEL, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
+import { KERNEL_MACHINE, NEWEST_FEATURE_LEVEL, SYSTEM_MACHINE } from "../protocol/machine-versions.ts";
 import { ROLLBACK_FLOOR } from "../protocol/release.ts";
-import { NO_SERVICES, type Services } from "./contracts/services.ts";
+import { withAccount } from "./contracts/account.ts";
+import type { Services } from "./contracts/services.ts";
 import { defineMachine } from "./definitions/define.ts";
-import type { AnyMachine, MachineParts } from "./definitions/definition.ts";
+import type { AnyMachine, MachineParts, StateRestoration } from "./definitions/definition.ts";
 
 export interface SystemMachine extends AnyMachine, Services {}
 
@@ -32,12 +33,31 @@ export interface Assembly {
 
 export const SYSTEM_FLOOR: MachineVersion = { name: SYSTEM_MACHINE, version: ROLLBACK_FLOOR.featureLevel };
 
+/** The first feature level of a cluster without the services. */
+const FIRST_KERNEL_LEVEL = 9;
+
 /** A lower `level` imitates an older release. */
 export function systemMachine(
-  services: Services = NO_SERVICES,
-  state: SystemState = { init: () => ({}) },
+  services: Services,
+  state: SystemState,
   level: number = NEWEST_FEATURE_LEVEL,
 ): SystemMachine {
+  return Object.freeze({ ...withLevels(SYSTEM_MACHINE, state, 1, level), ...services });
+}
+
+/** The system machine of the kernel alone. It has no call and no state, and its snapshot is empty. */
+export function kernelMachine(): AnyMachine {
+  const init = (): object => ({});
+  const snapshot = withAccount(() => [].values(), { bytes: () => 0 });
+  const restore = (): StateRestoration<object> => ({ chunk: () => {}, finish: init });
+  return withLevels(KERNEL_MACHINE, { init, snapshot, restore }, FIRST_KERNEL_LEVEL, NEWEST_FEATURE_LEVEL);
+}
+
+export function isSystem(machine: AnyMachine): machine is SystemMachine {
+  return "intercept" in machine;
+}
+
+function withLevels(name: string, state: SystemState, first: number, last: number): AnyMachine {
   const definitionAt = (version: number): AnyMachine =>
     defineMachine({
       ...state,
@@ -45,17 +65,13 @@ export function systemMachine(
       version,
       // `Services.intercept` executes the commands and ticks, because they involve other machines.
       commands: {},
-      ...(version > 1 && { previous: definitionAt(version - 1), migrate: (earlier: object) => earlier }),
+      ...(version > first && { previous: definitionAt(version - 1), migrate: (earlier: object) => earlier }),
     });
-  return Object.freeze({ ...renamed(definitionAt(level)), ...services });
+  return renamed(definitionAt(last), name);
 }
 
-export function isSystem(machine: AnyMachine): machine is SystemMachine {
-  return "intercept" in machine;
-}
-
-/** `defineMachine` refuses the reserved name, so that no user can take it. */
-function renamed(machine: AnyMachine): AnyMachine {
+/** `defineMachine` refuses the reserved names, so that no user can take them. */
+function renamed(machine: AnyMachine, name: string): AnyMachine {
   const { previous } = machine;
-  return Object.freeze({ ...machine, name: SYSTEM_MACHINE, ...(previous && { previous: renamed(previous) }) });
+  return Object.freeze({ ...machine, name, ...(previous && { previous: renamed(previous, name) }) });
 }

@@ -146,3 +146,11 @@ export function variableSwitch(option: string, text: string): boolean {
   if (/^(0|false|no|off)$/i.test(text)) return false;
   throw invalidOption(option, `${variableOf(option)} must be true or false (or 1 or 0), not ${JSON.stringify(text)}`);
 }
+
+/** `viewstamp/kernel` has no default transport, because every bundle would contain it. */
+export function missingTransport(): never {
+  throw invalidOption(
+    "transport",
+    'transport is missing: give one, such as webSocket() of "viewstamp/transports/websocket"',
+  );
+}

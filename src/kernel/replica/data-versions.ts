@@ -15,9 +15,11 @@ import {
   FEATURE_LEVELS,
   featureLevel,
   hasFeature,
+  isSystemName,
+  lacksServices,
+  levelOrVersionOf,
   newestOfBoth,
   oldestOf,
-  SYSTEM_MACHINE,
   versionOf,
 } from "../protocol/machine-versions.ts";
 import type { CoreOptions } from "../protocol/options.ts";
@@ -37,6 +39,8 @@ export function refuseData(
   const { machines, snapshot, entries } = durable;
   const restored = snapshot?.at.seqno ?? 0;
   const { origin = [], promised = [] } = machines ?? {};
+  if ((machines ?? durable.view) !== undefined && lacksServices(supported, origin))
+    return cannotRun(build, origin, "the stored log begins with");
   if (promised.length > 0 && !canRun(supported, stillBinding(promised, supported))) {
     return cannotRun(build, promised, "this node has promised its cluster that it can run");
   }
@@ -74,7 +78,7 @@ export function refuseHold(
     return new ViewstampError("InvalidOptions", text, { data: { option: "upgradeAfterMs" } });
   }
   const isOld = ({ name, version }: MachineVersion): boolean =>
-    versionOf(stored, name) < version && (name === SYSTEM_MACHINE || versionOf(stored, name) > 0);
+    levelOrVersionOf(stored, name) < version && (isSystemName(name) || versionOf(stored, name) > 0);
   if (!upgradeAfterMs || !floorVersions.some(isOld)) return undefined;
   const release = `viewstamp ${ROLLBACK_FLOOR.name}`;
   const text = `upgradeAfterMs cannot hold this data, which has not switched to the versions of ${release} and must do so at once. Let ${release} switch first; or save a backup, which is then your only way back, and start once without upgradeAfterMs`;

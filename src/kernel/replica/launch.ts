@@ -5,7 +5,7 @@
  */
 import { needsSecret } from "../auth/exposure.ts";
 import type { NodeStatus } from "../protocol/client-messages.ts";
-import type { ViewstampError } from "../protocol/errors.ts";
+import { ViewstampError } from "../protocol/errors.ts";
 import { rethrowTyped } from "../protocol/permission-errors.ts";
 import type { NodeId } from "../protocol/view.ts";
 import { nextIteration } from "../time/iteration.ts";
@@ -32,7 +32,8 @@ export interface Replica extends AsyncDisposable {
   /**
    * Answers a request to the node's HTTP routes, for mounting in hono, `Bun.serve` or `Deno.serve`. The routes are at
    * the root and under the path of the node's address. It does not take WebSocket upgrades.
-   * @throws {ViewstampError} `InvalidOptions` if the node has neither `secret` nor `allowAnonymous`
+   * @throws {ViewstampError} `InvalidOptions` if the node has neither `secret` nor `allowAnonymous`, or is one of
+   * `viewstamp/kernel`, which has no routes
    */
   readonly fetch: (request: Request) => Promise<Response>;
   /**
@@ -59,6 +60,11 @@ export async function launch(options: ReplicaOptions, launcher: Launcher = BARE)
     const serve = (replica: ReplicaDriver): Replica => {
       started?.();
       return publicPartOf(replica, async (request) => {
+        if (http === undefined)
+          throw new ViewstampError(
+            "InvalidOptions",
+            'viewstamp/kernel has no HTTP routes: use the startReplica of "viewstamp"',
+          );
         if (!mayMount) throw needsSecret("others can reach this node through replica.fetch");
         return replica.fetch?.(request) ?? new Response(null, { status: 404 });
       });

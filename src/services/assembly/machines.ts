@@ -6,7 +6,7 @@
 import { chainOf } from "../../kernel/machine/definitions/chain.ts";
 import { checkMachines } from "../../kernel/machine/definitions/combine.ts";
 import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
-import { type Assembly, SYSTEM_FLOOR } from "../../kernel/machine/system.ts";
+import { type Assembly, kernelMachine, SYSTEM_FLOOR } from "../../kernel/machine/system.ts";
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { MachineVersion } from "../../kernel/protocol/machine.ts";
 import { JOB_CARRIER } from "../jobs/machine/carrier.ts";
@@ -16,7 +16,7 @@ import { systemOfServices } from "./system.ts";
 
 export function assemble(given: readonly AnyMachine[], guests: readonly AnyMachine[]): Assembly {
   const machines = withJobsIfNeeded(given);
-  const passive = passiveMachines(machines);
+  const passive = [...passiveMachines(machines), kernelMachine()];
   const floorVersions = floorVersionsOf([...machines, ...passive, ...guests]);
   return { machines, passive, system: systemOfServices(), floorVersions };
 }

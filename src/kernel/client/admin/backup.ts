@@ -8,7 +8,7 @@ import type { Declined, NodeStatus } from "../../protocol/client-messages.ts";
 import type { Environment } from "../../protocol/environment.ts";
 import { hasCode, ViewstampError } from "../../protocol/errors.ts";
 import type { MachineVersion } from "../../protocol/machine.ts";
-import { sameVersions } from "../../protocol/machine-versions.ts";
+import { KERNEL_MACHINE, sameVersions } from "../../protocol/machine-versions.ts";
 import { MAX_TIMEOUT_MS } from "../../protocol/option-checks.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import { type ClusterId, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
@@ -176,6 +176,8 @@ async function downloadOver(
   }
 }
 
-function versionsIn({ machines }: NodeStatus): MachineVersion[] {
-  return machines.map(({ name, version }) => ({ name, version }));
+/** A restored cluster begins with these versions, and a node of the kernel needs its system machine among them. */
+function versionsIn({ machines, kernelLevel }: NodeStatus): MachineVersion[] {
+  const versions = machines.map(({ name, version }) => ({ name, version }));
+  return kernelLevel === undefined ? versions : [...versions, { name: KERNEL_MACHINE, version: kernelLevel }];
 }

@@ -21,6 +21,10 @@ type Rewording = readonly [RegExp, string];
 const REWORDINGS: readonly Rewording[] = [
   [/^the machine threw something other than a MachineError.*/, THREW_SOMETHING],
   [/^the bytes are no call of a machine$/, "the request is not a valid machine call"],
+  [
+    /^the cluster runs no machine "~system"$/,
+    "the cluster runs only viewstamp/kernel, which has no commits and no HTTP API; start all its nodes with open or serve",
+  ],
   [/^the cluster runs no machine (.*)/, "the cluster does not run a machine named $1"],
   [
     /^the reply has more than (\d+) bytes$/,

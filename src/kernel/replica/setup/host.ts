@@ -4,9 +4,12 @@
  * @module
  */
 import type { Security } from "../../auth/security.ts";
+import { chainOf } from "../../machine/definitions/chain.ts";
 import type { AnyMachine } from "../../machine/definitions/definition.ts";
-import { type Assembly, SYSTEM_FLOOR, systemMachine } from "../../machine/system.ts";
-import { invalidOption } from "../../protocol/option-checks.ts";
+import { type Assembly, kernelMachine, SYSTEM_FLOOR } from "../../machine/system.ts";
+import type { ViewstampError } from "../../protocol/errors.ts";
+import { KERNEL_MACHINE } from "../../protocol/machine-versions.ts";
+import { invalidOption, missingTransport } from "../../protocol/option-checks.ts";
 import type { Transport } from "../../protocol/transport.ts";
 import type { HostUptime } from "../uptime-watch.ts";
 
@@ -36,11 +39,19 @@ export interface Host {
 }
 
 export const BARE_HOST: Host = {
-  assemble: (machines) => ({ machines, passive: [], system: systemMachine(), floorVersions: [SYSTEM_FLOOR] }),
-  defaultTransport: () => {
-    throw invalidOption("transport", "transport is missing: give one");
+  assemble(machines) {
+    const adding = machines.flatMap(chainOf).find(({ queues }) => queues !== undefined);
+    if (adding !== undefined) throw needsServices(adding.name, "has queues");
+    const floorVersions = [{ ...SYSTEM_FLOOR, name: KERNEL_MACHINE }];
+    return { machines, passive: [], system: kernelMachine(), floorVersions };
   },
+  defaultTransport: missingTransport,
   heapBytes: 2 ** 31,
   memoryBytes: 2 ** 32,
   runtime: "unknown",
 };
+
+export function needsServices(machine: string, reason: string): ViewstampError {
+  const text = `machine "${machine}" ${reason}, which viewstamp/kernel cannot run: use open, or the startReplica of "viewstamp"`;
+  return invalidOption("machine", text);
+}

@@ -10,7 +10,17 @@ import { encodeValue } from "../../protocol/codec/values.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
 import { holdTexts } from "../../protocol/hold-text.ts";
 import type { MachineVersion, SupportedVersions } from "../../protocol/machine.ts";
-import { newestOfBoth, SYSTEM_MACHINE, sameVersions, versionOf, versionsOf } from "../../protocol/machine-versions.ts";
+import {
+  isKernelAlone,
+  isSystemName,
+  KERNEL_MACHINE,
+  levelOrVersionOf,
+  newestOfBoth,
+  sameVersions,
+  versionOf,
+  versionsOf,
+  withOneSystem,
+} from "../../protocol/machine-versions.ts";
 import { DEFAULT_HOLD_MS } from "../../protocol/options.ts";
 import { ROLLBACK_FLOOR } from "../../protocol/release.ts";
 import type { RecordedResult } from "../../protocol/results.ts";
@@ -52,6 +62,8 @@ export class UpgradeHold implements HeldVersions {
   /** The versions up to which the built-in machines are upgraded at once, without a hold by default. */
   readonly #floor: readonly MachineVersion[];
   readonly #newest: readonly MachineVersion[];
+  /** `#newest`, as a cluster that this build creates runs them. */
+  readonly #usual: readonly MachineVersion[];
   /**
    * Identifies the built-in machines' versions. Their hold counts from the first start with these, so that frequent
    * deploys of the application cannot extend it for ever.
@@ -78,8 +90,9 @@ export class UpgradeHold implements HeldVersions {
     this.#node = node;
     this.#floor = node.options.floorVersions ?? [];
     this.#newest = supported.map(({ name, versions }) => ({ name, version: versions.at(-1)! }));
-    this.#releaseKey = fingerprintOf(encodeValue(this.#newest.filter(({ name }) => this.#isBuiltIn(name))));
-    this.#buildKey = fingerprintOf(encodeValue(this.#newest));
+    this.#usual = withOneSystem(this.#newest);
+    this.#releaseKey = fingerprintOf(encodeValue(this.#usual.filter(({ name }) => this.#isBuiltIn(name))));
+    this.#buildKey = fingerprintOf(encodeValue(this.#usual));
     this.#stored = (recorded?.incarnation === node.config.self.incarnation && recorded.firstStarts) || {};
     this.#allowed = supported;
   }
@@ -145,7 +158,7 @@ export class UpgradeHold implements HeldVersions {
     if (acceptors.every((one) => includesIdentity(members, one))) this.#firstStarts.delete(ABSENCE);
     else if (this.#firstStarts.size > 0 && !this.#firstStarts.has(ABSENCE)) this.#firstStarts.set(ABSENCE, at);
     // A learner promises nothing, and must be able to join a cluster that has switched.
-    this.#due = config.isMember() && !sameVersions(state.versions, this.#newest) ? this.#limitsAt(at) : [];
+    this.#due = config.isMember() && !sameVersions(state.versions, this.#usual) ? this.#limitsAt(at) : [];
     const prolonged = config.isMember() ? this.#limits.filter(({ name }) => this.#prolonging.get(name)) : [];
     const limits =
       prolonged.length === 0
@@ -174,8 +187,11 @@ export class UpgradeHold implements HeldVersions {
     const binding = this.#binding;
     // An edited definition only stands in for the old code, so it must not go on doing that.
     const edited = this.#node.state.machine.build.edits.filter(({ name }) => versionOf(binding, name) > 0).toReversed();
-    const permitted = [edited, upgradeAfterMs === undefined ? this.#floor : []].reduce(newestOfBoth, binding);
-    const limits = this.#newest.flatMap(({ name, version: newest }) => {
+    // The services join a cluster of the kernel in their newest versions, so that its feature level never falls.
+    const atOnce = isKernelAlone(binding) && !isKernelAlone(this.#newest) ? this.#newest : this.#floor;
+    const permitted = [edited, upgradeAfterMs === undefined ? atOnce : []].reduce(newestOfBoth, binding);
+    const held = versionOf(binding, KERNEL_MACHINE) > 0 ? this.#newest : this.#usual;
+    const limits = held.flatMap(({ name, version: newest }) => {
       const isBuiltIn = this.#isBuiltIn(name);
       const since = this.#firstStarts.get(isBuiltIn ? this.#releaseKey : this.#buildKey) ?? at;
       const until = Math.max(since, earliest) + (upgradeAfterMs ?? (isBuiltIn ? DEFAULT_HOLD_MS : 0));
@@ -189,7 +205,7 @@ export class UpgradeHold implements HeldVersions {
    * A version that needs a feature level that is on hold waits for that level, so that it does not end the hold early.
    */
   #withLevelsAwaited(limits: Limit[]): Limit[] {
-    const level = limits.find(({ name }) => name === SYSTEM_MACHINE);
+    const level = limits.findLast(({ name }) => isSystemName(name));
     if (level === undefined) return limits;
     const { levelledVersions, supported } = this.#node.state.machine.build;
     const waiting = levelledVersions.filter((one) => one.level > level.version);
@@ -210,11 +226,11 @@ export class UpgradeHold implements HeldVersions {
 
   get #suitsFloor(): boolean {
     const binding = this.#binding;
-    return this.#floor.every(({ name, version }) => versionOf(binding, name) <= version);
+    return this.#floor.every(({ name, version }) => levelOrVersionOf(binding, name) <= version);
   }
 
   #isBuiltIn(name: string): boolean {
-    return versionOf(this.#floor, name) > 0;
+    return levelOrVersionOf(this.#floor, name) > 0;
   }
 
   #wallTime(monotonic: number): number {
