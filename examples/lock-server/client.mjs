@@ -4,7 +4,7 @@ import { connectLocks, ViewstampError } from "viewstamp/locks";
 import { webSocket } from "viewstamp/transports/websocket";
 import { cluster } from "./cluster.mjs";
 
-// `viewstamp locks` and the dashboard show the owner beside each of this client's locks.
+// `viewstamp locks` shows the owner beside each of this client's locks.
 const owner = process.argv[2] ?? `${hostname()}/${process.pid}`;
 const say = (text) => console.log(`${owner}: ${text}`);
 const locks = await connectLocks({ cluster, transport: webSocket(), owner }).catch((error) => {

@@ -1,4 +1,4 @@
-import { memoryStorage, startReplica } from "viewstamp";
+import { memoryStorage, startReplica } from "viewstamp/kernel";
 import { connectLocks, locks } from "viewstamp/locks";
 import { memory } from "viewstamp/transports/memory";
 

@@ -1,4 +1,4 @@
-import { startReplica } from "viewstamp";
+import { startReplica } from "viewstamp/kernel";
 import { locks } from "viewstamp/locks";
 import { fileStorage } from "viewstamp/storage/file";
 import { webSocket } from "viewstamp/transports/websocket";

@@ -8,14 +8,16 @@ import { copyLockServer, withPatientClient } from "./lock-server.ts";
 
 const project = new Project();
 project.installPackage();
+const page = readFile("examples/lock-server/README.md");
 
 for (const runtime of ["node", "bun", "deno"] as const) {
-  test(`the cluster in one process prints what the example's page shows, on ${runtime}`, async () => {
-    using example = await copyLockServer(project, runtime);
-    const [, shown] = /```text\n(.*?)```/s.exec(readFile("examples/lock-server/README.md"));
-    const printed = example.run("in-memory.mjs");
-    assert.ok(isShownBy(shown, printed), printed);
-  });
+  for (const [, file, shown] of page.matchAll(/```sh\nnode (\S+)\n```\n\n```text\n(.*?)```/gs)) {
+    test(`${file} prints what the example's page shows, on ${runtime}`, async () => {
+      using example = await copyLockServer(project, runtime);
+      const printed = example.run(file);
+      assert.ok(isShownBy(shown, printed), printed);
+    });
+  }
 
   test(`a shutdown exits with 0 and leaves no lock behind, and a lost lock exits with 1, on ${runtime}`, async () => {
     using example = await copyLockServer(project, runtime);

@@ -15,7 +15,7 @@ test("the lock and its queue survive the primary, as the tutorial shows", async 
   const project = new Project();
   project.installPackage();
   using example = await copyLockServer(project, "node");
-  const { start, cli, untilPrinted, printed, address } = example;
+  const { start, cli, untilPrinted, printed } = example;
   // The page names each view, so a pause must not cause one. The killed node's port refuses connections at once.
   const server = readFile("examples/lock-server/server.mjs");
   example.write("server.mjs", server.replace("startReplica({", `$& ...${JSON.stringify(PATIENT_NODE)},`));
@@ -34,7 +34,6 @@ test("the lock and its queue survive the primary, as the tutorial shows", async 
   start("client.mjs", "bob");
   const firstToken = tokenIn(await nextBlock());
   await until("bob in the queue", () => /held.*ada\n.*waiting.*bob/.test(cli("locks")));
-  assert.match(await (await fetch(`http://${address}/ui`)).text(), "<!doctype html>");
 
   process.kill(Number(pidOfPrimary), "SIGKILL");
   await nextBlock();

@@ -8,7 +8,7 @@ import { within } from "../harness/within.ts";
 import { CHECK_WARNING } from "../house/samples.ts";
 import { getRuntime, root } from "../runtimes.ts";
 
-for (const name of ["fencing", "simulate-your-machine", "tcp-transport", "web-service", "webhooks"]) {
+for (const name of ["simulate-your-machine", "tcp-transport", "web-service", "webhooks"]) {
   test(`examples/${name}`, async () => {
     const [binary = "", ...flags] = getRuntime("node").command;
     const example = spawn(binary, [...flags, join(root, "examples", name, "main.ts")], { stdio: "pipe" });

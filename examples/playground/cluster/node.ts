@@ -12,7 +12,7 @@ import {
   type StorageRecord,
   startReplica,
   type View,
-} from "viewstamp";
+} from "viewstamp/kernel";
 import { locks } from "viewstamp/locks";
 import type { Condition } from "../protocol.ts";
 import type { Network } from "./network.ts";

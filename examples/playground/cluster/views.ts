@@ -3,7 +3,7 @@
  * before it answers, so the nodes' records show all of Paxos but its refusals.
  * @module
  */
-import type { Ballot, StorageRecord, View } from "viewstamp";
+import type { Ballot, StorageRecord, View } from "viewstamp/kernel";
 import type { Node } from "./node.ts";
 import type { Message } from "./wire.ts";
 

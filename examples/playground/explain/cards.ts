@@ -2,7 +2,7 @@
  * What the page says of each node, of the network and of each client.
  * @module
  */
-import type { View } from "viewstamp";
+import type { View } from "viewstamp/kernel";
 import type { Client } from "../cluster/clients.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { PLACES } from "../cluster/network.ts";

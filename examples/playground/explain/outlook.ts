@@ -2,7 +2,7 @@
  * The line that says what the cluster can do now, and why.
  * @module
  */
-import type { View } from "viewstamp";
+import type { View } from "viewstamp/kernel";
 import type { Cluster } from "../cluster/cluster.ts";
 import { MAJORITY, NODES } from "../cluster/settings.ts";
 import { membersOf } from "../cluster/views.ts";

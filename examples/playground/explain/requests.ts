@@ -2,7 +2,7 @@
  * Follows each request from its client into the logs, and back as a reply.
  * @module
  */
-import type { Entry, StorageRecord } from "viewstamp";
+import type { Entry, StorageRecord } from "viewstamp/kernel";
 import type { Node } from "../cluster/node.ts";
 import { CLIENTS, TOKENS_PER_ENTRY } from "../cluster/settings.ts";
 import { membersOf } from "../cluster/views.ts";

@@ -3,7 +3,7 @@
  * one at every turn, so the page keeps showing one of them.
  * @module
  */
-import type { Entry, StorageRecord } from "viewstamp";
+import type { Entry, StorageRecord } from "viewstamp/kernel";
 import type { LockNotice } from "viewstamp/locks";
 import type { Node } from "../cluster/node.ts";
 import { CLIENTS } from "../cluster/settings.ts";

@@ -3,7 +3,7 @@
  * state, so they stay true whatever the visitor does meanwhile.
  * @module
  */
-import type { View } from "viewstamp";
+import type { View } from "viewstamp/kernel";
 import type { Client } from "../cluster/clients.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { CLIENTS, MAJORITY, NODES, SESSION_TTL_MS } from "../cluster/settings.ts";

@@ -2,7 +2,7 @@
  * What the page says of a view: its cause, the reason for its primary, and its ballots.
  * @module
  */
-import type { View } from "viewstamp";
+import type { View } from "viewstamp/kernel";
 import type { Cluster } from "../cluster/cluster.ts";
 import { MAJORITY } from "../cluster/settings.ts";
 import {

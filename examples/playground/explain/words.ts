@@ -2,7 +2,7 @@
  * How the sentences name things.
  * @module
  */
-import type { Ballot } from "viewstamp";
+import type { Ballot } from "viewstamp/kernel";
 
 const conjunction = new Intl.ListFormat("en-GB");
 
