@@ -130,8 +130,8 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: SERVING,
-        find: 'this.#confirmation.add({ kind: "query", client, xid, body, scope });',
-        replace: 'this.#answer({ kind: "query", client, xid, body, scope }, 0);',
+        find: 'this.#confirmation.add({ kind: "query", client, xid, body, scope, subject });',
+        replace: 'this.#answer({ kind: "query", client, xid, body, scope, subject }, 0);',
       },
     ],
   },
