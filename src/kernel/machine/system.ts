@@ -1,6 +1,8 @@
 /**
- * The machine that every replica has beside the user's. Its version is the cluster's feature level: like any machine,
- * it runs a version only after every member has durably promised to. See docs/internals/machines.md.
+ * Defines `~system`, an internal machine that every replica runs beside the user's
+ * (docs/internals/machines.md#the-system-machine). Its version is the cluster's *feature level*, which says what kinds
+ * of messages and log entries may be used. Like any machine's version, it rises only when every member supports it, so
+ * old and new releases can run side by side.
  * @module
  */
 
@@ -14,7 +16,7 @@ import type { AnyMachine, MachineParts, StateRestoration } from "./definitions/d
 
 export interface SystemMachine extends AnyMachine, Services {}
 
-/** Every version has the same state and snapshot format. A later version only adds to what the state may hold. */
+/** Every version has the same state and snapshot format. A later version only adds to what the state may contain. */
 export type SystemState<State extends object = object> = Pick<
   MachineParts<State, never, object>,
   "init" | "deadline" | "tick" | "snapshot" | "restore"

@@ -1,6 +1,6 @@
 /**
- * The checks that every public function applies to its options. Each failure is an `InvalidOptions` error that names
- * the option in its text and in `data.option`.
+ * Provides the checks that every public function applies to its options. Each failure is an `InvalidOptions` error that
+ * names the option in its text and in `data.option`.
  * @module
  */
 import { printable } from "../util/printable.ts";

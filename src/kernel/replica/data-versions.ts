@@ -57,9 +57,9 @@ export function refuseData(
 }
 
 /**
- * Refuses `upgradeAfterMs` on data from before the switch of `ROLLBACK_FLOOR`. Such data must switch at once, which
- * would end the way back that the option asks for. Likewise refuses an edited definition while the feature level is
- * held back at which the old code can hand over to it. The machine runs the versions of the snapshot, if there is one.
+ * Refuses a start whose upgrade hold (the delay that allows a rollback) cannot be honoured. Data that is older than
+ * `ROLLBACK_FLOOR` must be upgraded at once, which conflicts with `upgradeAfterMs`. And a definition with `since` needs
+ * the feature `edits`, which may still be on hold. The machine runs the versions of the snapshot, if there is one.
  */
 export function refuseHold(
   { upgradeAfterMs, floorVersions = [] }: CoreOptions,

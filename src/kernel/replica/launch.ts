@@ -45,7 +45,7 @@ export interface Replica extends AsyncDisposable {
 
 export interface Launcher {
   host(): Promise<Host>;
-  /** Runs once the options are valid. `started` runs once the node listens, and so holds its storage. */
+  /** Runs once the options are valid. `started` runs once the node listens, and so holds the lock on its storage. */
   prepare(setup: ReplicaSetup): Promise<Pick<ReplicaSetup, "http"> & { readonly started?: () => void }>;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Turns the reply of a machine into the value or the error of a call.
+ * Decodes a machine's reply into the value that a client's call resolves to, or the error with which it rejects.
  * @module
  */
 
