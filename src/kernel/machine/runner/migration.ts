@@ -8,7 +8,7 @@ import { sizeText } from "../../protocol/memory-uses.ts";
 import { ORIGIN } from "../../protocol/view.ts";
 import { standsIn } from "../definitions/chain.ts";
 import type { Parts } from "../definitions/parts.ts";
-import { asIndexing } from "../handlers/handler-run.ts";
+import { asIndexing } from "../handlers/handler-execution.ts";
 import { type HandlerRules, newestRules } from "../handlers/rules.ts";
 import type { Stepper } from "../indexes/drafts.ts";
 import { PlainState } from "../plain/plain-state.ts";

@@ -7,7 +7,7 @@ import { badMessage } from "../../protocol/codec/bytes.ts";
 import { decodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";
 import { readValue } from "../../protocol/codec/values.ts";
 import type { Parts } from "../definitions/parts.ts";
-import { asIndexing } from "../handlers/handler-run.ts";
+import { asIndexing } from "../handlers/handler-execution.ts";
 import { IndexBuild } from "../indexes/build.ts";
 import { IndexCheck } from "../indexes/check.ts";
 import { checkReadable, emptyEntries, type IndexDefinition, type IndexFunction } from "../indexes/table-index.ts";
