@@ -7,7 +7,7 @@
  * version.
  * @module
  */
-import type { CallAccess, HeldVersions } from "../protocol/access.ts";
+import type { CallAccess, VersionsOnHold } from "../protocol/access.ts";
 import { type CallerIdentity, EXCLUSION_TEXTS } from "../protocol/allow.ts";
 import { NOT_ALLOWED_PREFIX } from "../protocol/calls.ts";
 import { ViewstampError } from "../protocol/errors.ts";
@@ -19,7 +19,7 @@ import { forbiddenText, invalidInputText, missingRight, unknownCallText } from "
 export type Verdict =
   | { readonly type: "allowed" }
   /** The call must not reach a later version of the machine, which does not admit the caller. */
-  | { readonly type: "whileHeld"; readonly machine: string; readonly version: number }
+  | { readonly type: "whileOnHold"; readonly machine: string; readonly version: number }
   | { readonly type: "refused"; readonly code: "FORBIDDEN" | "INVALID" | "BUSY"; readonly text: string };
 
 const ALLOWED: Verdict = { type: "allowed" };
@@ -41,16 +41,16 @@ export function verdictByAllow(
   machine: Pick<MachineIntake, "exclusions">,
   body: Uint8Array,
   caller: CallerIdentity,
-  held: HeldVersions,
+  onHold: VersionsOnHold,
 ): Verdict {
   let verdict = ALLOWED;
   for (const { machine: name, version, isRunning, audience } of machine.exclusions(body, caller)) {
     if (caller.subject === UNKNOWN_SUBJECT) return NOT_FORWARDED;
-    const limit = isRunning ? version : held.limitOf(name);
+    const limit = isRunning ? version : onHold.limitOf(name);
     if (limit === undefined) return CANNOT_TELL;
     if (limit >= version)
       return { type: "refused", code: "FORBIDDEN", text: NOT_ALLOWED_PREFIX + EXCLUSION_TEXTS[audience] };
-    verdict = { type: "whileHeld", machine: name, version: limit };
+    verdict = { type: "whileOnHold", machine: name, version: limit };
   }
   return verdict;
 }
@@ -63,17 +63,17 @@ export function errorOfVerdict({ code, text }: Verdict & { readonly type: "refus
 }
 
 /** The verdict by the caller's rights. */
-export function verdictOn({ subject, rights }: Principal, access: CallAccess, held: HeldVersions): Verdict {
+export function verdictOn({ subject, rights }: Principal, access: CallAccess, onHold: VersionsOnHold): Verdict {
   let missing = missingRight(rights, access.needs);
   if (missing === undefined) return ALLOWED;
   if (access.earlier !== undefined) {
     const { machine, upTo } = access.earlier;
-    const limit = held.limitOf(machine);
+    const limit = onHold.limitOf(machine);
     const earlier = limit === undefined ? upTo[0] : upTo.find(({ version }) => version === limit);
     if (earlier !== undefined) {
       const lacking = missingRight(rights, earlier.needs);
       if (lacking === undefined)
-        return limit === undefined ? CANNOT_TELL : { type: "whileHeld", machine, version: limit };
+        return limit === undefined ? CANNOT_TELL : { type: "whileOnHold", machine, version: limit };
       if (!earlier.isInvalid) missing = lacking;
     }
   }

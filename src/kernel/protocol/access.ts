@@ -68,14 +68,14 @@ export interface CallAccess {
 }
 
 /** The versions that this node has on hold, and to which the cluster therefore cannot switch. */
-export interface HeldVersions {
+export interface VersionsOnHold {
   /** The machine's last version that is not on hold, or `Infinity`. `undefined` on a node that is not a member. */
   limitOf(machine: string): number | undefined;
   /** Puts off the machine's switch, though not the rise of `limitOf`, until the returned function is called. */
   prolong(machine: string): () => void;
 }
 
-export const NOTHING_HELD: HeldVersions = { limitOf: () => Number.POSITIVE_INFINITY, prolong: () => () => {} };
+export const NOTHING_ON_HOLD: VersionsOnHold = { limitOf: () => Number.POSITIVE_INFINITY, prolong: () => () => {} };
 
 /** The names of each machine that a caller may read. */
 export type ReadScope = (machine: string) => readonly NamePattern[];

@@ -6,7 +6,7 @@
 import type { Security } from "../auth/security.ts";
 import type { WebAccess } from "../auth/web-access.ts";
 import type { AnyMachine } from "../machine/definitions/definition.ts";
-import type { HeldVersions, ReadScope } from "../protocol/access.ts";
+import type { ReadScope, VersionsOnHold } from "../protocol/access.ts";
 import type { ClusterInfo, NodeStatus, ServerMessage } from "../protocol/client-messages.ts";
 import type { CostMeter } from "../protocol/costs.ts";
 import type { Environment } from "../protocol/environment.ts";
@@ -71,7 +71,7 @@ export interface HttpNode {
   readonly access: MachineIntake["access"];
   readonly exclusions: MachineIntake["exclusions"];
   readonly denied: CostMeter["denied"];
-  heldVersions(): HeldVersions;
+  versionsOnHold(): VersionsOnHold;
   /** Counts a request against `maxClients`, until the returned function is called. */
   admitRequest(): (() => void) | Rejection;
   /** Counts a refused request. */

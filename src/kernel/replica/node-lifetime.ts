@@ -7,7 +7,7 @@
 
 import { webAccessOf } from "../auth/web-access.ts";
 import { isBuiltIn } from "../machine/definitions/built-in.ts";
-import { type HeldVersions, NOTHING_HELD } from "../protocol/access.ts";
+import { NOTHING_ON_HOLD, type VersionsOnHold } from "../protocol/access.ts";
 import type { AskStatus, ClusterInfo, NodeStatus, Query, ServerMessage } from "../protocol/client-messages.ts";
 import type { Timer } from "../protocol/environment.ts";
 import type { ViewstampError } from "../protocol/errors.ts";
@@ -185,8 +185,8 @@ export class NodeLifetime {
     return awaited(this.setup.transport.listen(this.#listenAt, (connection) => this.accept(connection), options));
   }
 
-  get heldVersions(): HeldVersions {
-    return this.#wiring?.core.heldVersions ?? NOTHING_HELD;
+  get versionsOnHold(): VersionsOnHold {
+    return this.#wiring?.core.versionsOnHold ?? NOTHING_ON_HOLD;
   }
 
   clusterInfo(): ClusterInfo | undefined {

@@ -121,7 +121,7 @@ export class ReplicaDriver implements LifetimeOwner {
       access: (kind, body) => this.lifetime.machine.access(kind, body),
       exclusions: (body, caller) => this.lifetime.machine.exclusions(body, caller),
       denied: (kind, body) => this.lifetime.machine.costs.denied(kind, body),
-      heldVersions: () => this.lifetime.heldVersions,
+      versionsOnHold: () => this.lifetime.versionsOnHold,
       admitRequest: () => this.lifetime.admitRequest(),
     };
   }

@@ -8,7 +8,7 @@ import { verdictOn } from "../../../src/kernel/auth/verdict.ts";
 import { checkInput } from "../../../src/kernel/machine/checks/input.ts";
 import { command, defineMachine } from "../../../src/kernel/machine/definitions/define.ts";
 import { replicated } from "../../../src/kernel/machine/replicated.ts";
-import { NOTHING_HELD } from "../../../src/kernel/protocol/access.ts";
+import { NOTHING_ON_HOLD } from "../../../src/kernel/protocol/access.ts";
 import { encodeCall } from "../../../src/kernel/protocol/calls.ts";
 import { VersionedMap } from "../../../src/kernel/util/versioned-map.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
@@ -63,7 +63,7 @@ test("an undeclared, invalid or unknown call needs the whole machine", () => {
 test("only a caller with a right in the machine is told that a call is unknown", () => {
   const refusal = (machine: string, name: string) => {
     const access = replicated(declaring()).access("command", encodeCall("m", name, "x"));
-    return verdictOn({ subject: "ada", rights: [need(machine, "write", "a")] }, access, NOTHING_HELD).text;
+    return verdictOn({ subject: "ada", rights: [need(machine, "write", "a")] }, access, NOTHING_ON_HOLD).text;
   };
   assert.is(refusal("m", "rnu"), 'machine "m" has no command "rnu"');
   assert.match(refusal("m", "run"), 'lacks the right "m:write:*"');

@@ -11,7 +11,7 @@ import type { ClientCore } from "../../../kernel/client/contract.ts";
 import { startCore } from "../../../kernel/client/core.ts";
 import type { CalledMachine } from "../../../kernel/client/service.ts";
 import { outcomeOf } from "../../../kernel/client/session/outcome.ts";
-import { type Need, NOTHING_HELD } from "../../../kernel/protocol/access.ts";
+import { type Need, NOTHING_ON_HOLD } from "../../../kernel/protocol/access.ts";
 import { encodeCall } from "../../../kernel/protocol/calls.ts";
 import type { Deadline } from "../../../kernel/protocol/deadline.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
@@ -130,7 +130,7 @@ export class Caller {
     const scope = principal && readScope(principal.rights);
     const body = encodeCall(machine, name, input, version);
     // A user's machine may have the name of a built-in one. This read does not prolong a hold, so it ignores holds.
-    const verdict = verdictByAllow(node, body, identityOf(principal), NOTHING_HELD);
+    const verdict = verdictByAllow(node, body, identityOf(principal), NOTHING_ON_HOLD);
     if (verdict.type === "refused") throw errorOfVerdict(verdict);
     const answer = await node.local.query(body, scope);
     if (answer?.type === "answer")

@@ -5,25 +5,25 @@
  * @module
  */
 import type { Verdict } from "../../auth/verdict.ts";
-import type { HeldVersions } from "../../protocol/access.ts";
+import type { VersionsOnHold } from "../../protocol/access.ts";
 
 export class ProvisionalCalls {
-  readonly held: HeldVersions;
+  readonly onHold: VersionsOnHold;
   /** By machine: the last version that may run the calls which this client was allowed. */
   #allowedUpTo: Map<string, number> | undefined;
 
-  constructor(held: HeldVersions) {
-    this.held = held;
+  constructor(onHold: VersionsOnHold) {
+    this.onHold = onHold;
   }
 
   /** Whether a call was allowed only because of a hold that has ended since. It may still wait somewhere in the node. */
   get hasOutlivedHold(): boolean {
-    return this.#allowedUpTo?.entries().some(([machine, version]) => this.held.limitOf(machine) !== version) ?? false;
+    return this.#allowedUpTo?.entries().some(([machine, version]) => this.onHold.limitOf(machine) !== version) ?? false;
   }
 
   /** Returns the verdict's refusal, if it is one. */
   follow(verdict: Verdict): Pick<Verdict & { readonly type: "refused" }, "code" | "text"> | undefined {
-    if (verdict.type === "whileHeld") (this.#allowedUpTo ??= new Map()).getOrInsert(verdict.machine, verdict.version);
+    if (verdict.type === "whileOnHold") (this.#allowedUpTo ??= new Map()).getOrInsert(verdict.machine, verdict.version);
     return verdict.type === "refused" ? { code: verdict.code, text: verdict.text } : undefined;
   }
 }

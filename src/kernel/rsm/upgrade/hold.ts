@@ -4,7 +4,7 @@
  * start with new code, a member waits before it offers the new versions to the primary. Until then they are *on hold*.
  * @module
  */
-import type { HeldVersions } from "../../protocol/access.ts";
+import type { VersionsOnHold } from "../../protocol/access.ts";
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
@@ -57,7 +57,7 @@ const REMINDER_MS = 60_000;
 /** In `#firstStarts`, the key of the time since which some node has been outside the view. */
 const ABSENCE = "absence";
 
-export class UpgradeHold implements HeldVersions {
+export class UpgradeHold implements VersionsOnHold {
   readonly #node: Dependencies;
   /** The versions up to which the built-in machines are upgraded at once, without a hold by default. */
   readonly #floor: readonly MachineVersion[];
