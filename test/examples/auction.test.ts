@@ -1,5 +1,5 @@
 // The machine and the settlement of examples/auction, and the tutorial that prints them.
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -14,7 +14,9 @@ const codeOf = (call) => call.then(String, ({ code }) => code);
 
 test("the tutorial prints the example's files", () => {
   const tutorial = read("docs/tutorials/own-machine.md");
-  for (const name of ["machine.ts", "settlement.ts", "page.tsx", "web.ts"])
+  const names = readdirSync(join(root, "examples/auction")).filter((name) => /\.tsx?$/.test(name));
+  // The tutorial starts its nodes from a shell.
+  for (const name of names.filter((one) => one !== "main.ts" && one !== "node.ts"))
     assert.ok(tutorial.includes(`// ${name}\n${read(`examples/auction/${name}`)}\`\`\``), name);
 });
 

@@ -114,4 +114,12 @@ test("samples are found in Markdown and at the head of a file, with their lines"
   assert.equal(samplesIn("a.ts", head), [{ place: "a.ts:4", code: "const a = 1;\n" }]);
 });
 
+test("an edit changes the file for later samples, and is refused if its lines are not there", () => {
+  const file = "```ts\n// a.ts\none\ntwo\n```\n";
+  const edit = (lines: string) => `\`\`\`diff\n // a.ts\n${lines}\n\`\`\`\n`;
+  const [, later] = samplesIn("a.md", file + edit("+zero\n\n-two\n+three") + file);
+  assert.equal(later.modules, { "a.ts": "// a.ts\nzero\none\nthree\n" });
+  assert.throws(() => samplesIn("a.md", file + edit("-four")), /lacks the line: four/);
+});
+
 test.run();

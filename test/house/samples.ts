@@ -15,16 +15,38 @@ export function samplesIn(path: string, text: string): Sample[] {
   const shown = path.endsWith(".md") ? text : headOf(text);
   const blocks = [...shown.matchAll(/^```(\w*)\n(.*?)^```$/gms)];
   let modules: Sample["modules"];
+  let last: Sample;
   return blocks.flatMap(({ 1: language, 2: code, index }, at) => {
     const place = `${path}:${shown.slice(0, index).split("\n").length + 1}`;
-    if (language === "output" && blocks[at - 1]?.[1] !== "ts") throw new Error(`${place}: output without a ts block`);
-    if (language !== "ts") return [];
-    const name = code.match(/^\/\/ ([\w./-]+\.m?ts)\b/)?.[1];
+    if (language === "output" && !/^(ts|diff)$/.test(blocks[at - 1]?.[1]))
+      throw new Error(`${place}: output without a ts block`);
+    const name = code.match(/^ ?\/\/ ([\w./-]+\.m?ts)\b/)?.[1];
     const output = blocks[at + 1]?.[1] === "output" ? blocks[at + 1][2] : undefined;
-    const sample = { place, code, ...(name && { name }), ...(modules && { modules }), ...(output && { output }) };
+    if (language === "diff" && name) {
+      modules = { ...modules, [name]: edited(modules[name], code) };
+      // An output after an edit is that of the last program, run again.
+      return output ? [{ ...last, place, modules, output }] : [];
+    }
+    if (language !== "ts") return [];
+    last = { place, code, ...(name && { name }), ...(modules && { modules }), ...(output && { output }) };
     if (name) modules = { ...modules, [name]: code };
-    return [sample];
+    return [last];
   });
+}
+
+/** Applies a block marked `diff`, which shows only the lines that change, and the line before an addition. */
+export function edited(text: string, diff: string): string {
+  const lines = text.split("\n");
+  let at = 0;
+  for (const line of diff.split("\n").filter(Boolean)) {
+    const [mark, content] = [line[0], line.slice(1)];
+    if (mark === "+") lines.splice(at, 0, content);
+    else at = lines.indexOf(content, at);
+    if (at < 0) throw new Error(`the edited file lacks the line: ${content}`);
+    if (mark === "-") lines.splice(at, 1);
+    else at++;
+  }
+  return lines.join("\n");
 }
 
 /** Whether a program printed what its page shows, where "…" stands for any text within a line. */
