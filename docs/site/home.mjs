@@ -3,7 +3,7 @@ const hero = {
   name: "viewstamp",
   text: "A replicated state machine on Paxos",
   tagline:
-    "A lock server cluster, jobs, keys and your own state, on Node, Bun and Deno. Start with a directory, and grow to a cluster.",
+    "Your own state and a lock server, on three nodes that survive the loss of one. With jobs and keys, on Node, Bun and Deno.",
   image: { src: "/logo.svg", alt: "" },
   actions: [
     { theme: "brand", text: "Get started", link: "/docs/getting-started" },

@@ -15,7 +15,7 @@ import { Project } from "./project.ts";
 const { version, devDependencies } = readJson("package.json");
 const blocksOf = (page: string) =>
   [...readFileSync(join(root, page), "utf8").matchAll(/^```\w+\n(.*?)^```$/gms)].map(([, code]) => code);
-const [onNode] = blocksOf("README.md");
+const [, onNode] = blocksOf("README.md");
 const [onBun, denoJson, onDeno] = blocksOf("docs/installing.md");
 const pinned = (...names: string[]) => names.map((name) => `${name}@${devDependencies[name]}`).join(" ");
 /** Some entry points need these optional peers. On Deno, the package brings them along. */

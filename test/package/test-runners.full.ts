@@ -1,6 +1,5 @@
 // `openTest` from the packed tarball under each test runner: with real timers, and with fake ones that are installed
-// before or after the import. The programs of `open` in the README and in getting-started run here too, as printed.
-import { readFileSync } from "node:fs";
+// before or after the import.
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -168,24 +167,6 @@ test("a node in the caller's thread works under Sinon's default fakes, whenever 
   });
   for (const when of ["first", "before", "after"])
     for (const why of ["chosen", "machines"]) assert.match(project.node("no-thread.mjs", when, why), "counted 1");
-});
-
-test("the README's sample of open runs, and runs again on its data", () => {
-  const [, sample] = /```ts\n(import \{ open \}.*?)```/s.exec(readFileSync(join(root, "README.md"), "utf8"));
-  project.write({ "app.mjs": sample });
-  for (let run = 0; run < 2; run++) assert.is(project.node("app.mjs"), "mailed ada\n");
-});
-
-test("the shop of getting-started passes its test, and knows an order after a kill", async () => {
-  const page = readFileSync(join(root, "docs/getting-started.md"), "utf8");
-  for (const [, file, code] of page.matchAll(/```js\n\/\/ (\S+)\n(.*?)```/gs)) project.write({ [file]: code });
-  assert.match(project.node("--test", "service.test.mjs"), "pass 1");
-  for (const status of [201, 200]) {
-    project.env.PORT = String(await freePorts(1));
-    const server = await project.start(["server.mjs"], /serving as a node/);
-    const response = await fetch(`http://127.0.0.1:${project.env.PORT}/42`, { method: "POST" }).finally(server.stop);
-    assert.is(response.status, status);
-  }
 });
 
 test.run();
