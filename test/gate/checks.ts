@@ -38,6 +38,7 @@ export function packageChecks(level: Level, runtimes: readonly Runtime[], home: 
     "consumer's types": tool("typescript/bin/tsc", "-p", home),
     bundles: own("test/package/bundles.mjs"),
     sizes: own("test/package/sizes.mjs"),
+    kernel: own("test/package/kernel.mjs"),
     ...Object.fromEntries(runtimes.flatMap(consumersOn)),
   };
   const entries = Object.values<string>(readJson("deno.json").exports);

@@ -40,7 +40,7 @@ export async function loadPlatform(
 /** Loads jose now, so that a broken installation fails at the start and not at the first client. */
 export async function loadSecurity(secrets: Secrets, allowAnonymous: boolean): Promise<Security> {
   const { createHmac, timingSafeEqual } = builtin("crypto");
-  await import("jose");
+  await import("./token-library.ts");
   return makeSecurity(secrets, allowAnonymous, {
     hmac: (key, data) => createHmac("sha256", key).update(data).digest(),
     timingSafeEqual,

@@ -32,7 +32,7 @@ export async function verifyCredential(secrets: Secrets, credential: string, wal
 type Claims = Readonly<Record<string, unknown>>;
 
 async function verifiedClaims(secrets: Secrets, credential: string, wallNow: number): Promise<Claims> {
-  const { jwtVerify, compactVerify, errors } = await import("jose");
+  const { jwtVerify, compactVerify, errors } = await import("./token-library.ts");
   const options = { algorithms: [ALGORITHM], currentDate: new Date(wallNow), clockTolerance: CLOCK_SKEW_SECONDS };
   for (const secret of secrets) {
     try {
