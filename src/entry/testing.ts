@@ -18,6 +18,7 @@ import { AcceptedWrites } from "../kernel/client/accepted-writes.ts";
 import { typedClient } from "../kernel/client/connect.ts";
 import { PromiseClient } from "../kernel/client/core.ts";
 import { numbersOf } from "../kernel/client/options.ts";
+import { writeQueueOf } from "../kernel/client/write-queue.ts";
 import { checkMachines } from "../kernel/machine/definitions/combine.ts";
 import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import { Combination } from "../kernel/machine/replicated.ts";
@@ -38,7 +39,6 @@ import { withSystem } from "../services/assembly/machines.ts";
 import { runningJobs } from "../services/jobs/client/client.ts";
 import type { UntypedQueues } from "../services/jobs/client/types.ts";
 import { viewstampJobs } from "../services/jobs/machine/machine.ts";
-import { prefixOrderOf } from "../services/kv/client/prefix-order.ts";
 import { kv } from "../services/kv/machine.ts";
 import { locks } from "../services/locks/machine/machine.ts";
 import { TestClock } from "../testing/clock.ts";
@@ -171,8 +171,7 @@ export async function openTest<
   const kvCore = coreOn(stoppedClock);
   kvCore.refusal = () => core.refusal?.();
   // The writes of both cores keep one order.
-  prefixOrderOf(core);
-  kvCore.defer = (...command) => core.defer?.(...command);
+  kvCore.queue = writeQueueOf(core);
   const testApp: TestApp = {
     ...app,
     role: "node",

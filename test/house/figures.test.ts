@@ -156,7 +156,7 @@ const CLAIMS = {
     says`everyMs | at least ${jobs("MIN_EVERY_MS")} |`,
     says`misses a slot | ${jobs("MISSED_AFTER_MS")} |`,
     says`| workers of one client | ${jobs("MAX_WORKERS_PER_SESSION")}, with a concurrency of ${jobs("MAX_CONCURRENCY")} each`,
-    says`a client buffers | ${src("services/jobs/client/call-queue")("MAX_WAITING_CALLS")} or ${src("services/jobs/client/call-queue")("MAX_WAITING_BYTES")} |`,
+    says`a client buffers | ${src("kernel/client/write-queue")("MAX_WAITING_CALLS")} or ${src("kernel/client/write-queue")("MAX_WAITING_BYTES")} |`,
     says`| ${jobs("MAX_FOLLOWERS_PER_JOB")} clients for one job, ${jobs("MAX_FOLLOWS_PER_SESSION")} jobs for one client, ${jobs("MAX_FOLLOWS")} in all`,
     says`its worker's close | ${src("services/jobs/client/timeouts")("stragglerMs")} |`,
     says`its worker's close | ${jobs("KEPT_KEY_MS")} |`,

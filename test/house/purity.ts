@@ -23,7 +23,7 @@ const outsideCore = [
   /^src\/kernel\/(auth|client|replica|storage|time)\//,
   /^src\/services\/(app|channels|common|edge)\//,
   /^src\/services\/(kv|jobs|locks)\/client\//,
-  /^src\/services\/commit\/(client|key-order)\.ts/,
+  /^src\/services\/commit\/client\.ts/,
   /^src\/services\/locks\/(recipes\/|cluster-locks\.ts$)/,
 ];
 

@@ -4,7 +4,6 @@
  */
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ACCEPTED, type Cohort, type WriteCounter } from "./accepting.ts";
-import type { HeldWrites } from "./held-writes.ts";
 
 /** Silence is counted in ticks, so a blocked event loop adds only one. */
 const TICK_MS = 50;
@@ -26,7 +25,6 @@ interface Wait {
 export class AcceptedWrites implements WriteCounter {
   /** Set if this process runs a node. The time for which that node is busy is no silence. Must not reject. */
   isNodeBusy: (() => Promise<boolean>) | undefined;
-  held: HeldWrites | undefined;
   readonly #setup: WritesSetup;
   readonly #waits: Set<Wait> = new Set();
   #phase: "accepting" | "sending" | "closed" = "accepting";

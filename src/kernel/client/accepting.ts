@@ -2,7 +2,6 @@
  * How a write that waits above the core, or takes several calls, tells `close` about itself.
  * @module
  */
-import type { HeldWrites } from "./held-writes.ts";
 
 /** The key of a typed client's `WriteCounter`. Channels may come from another copy of this package. */
 export const WRITES: unique symbol = Symbol.for("viewstamp.writes");
@@ -17,8 +16,6 @@ export interface Cohort {
 }
 
 export interface WriteCounter {
-  /** Set by the first service that may hold a write back. */
-  held?: HeldWrites | undefined;
   /** Returns `undefined` if the client refuses new calls. The write must then go on unmarked, to get its refusal. */
   accept(): Cohort | undefined;
   /** Must follow each `accept` once, when the write has its outcome. */

@@ -12,6 +12,8 @@ export interface CallTracer {
     input: unknown,
     send: (input?: unknown) => Promise<Result>,
   ): Promise<Result>;
+  /** Returns a function that restores the caller's trace context, for a call that is sent later. */
+  capture(): <Result>(run: () => Result) => Result;
 }
 
 const KEY = Symbol.for("viewstamp.tracing");

@@ -4,6 +4,7 @@
  */
 import { accepted, type Cohort, type WriteCounter } from "../../kernel/client/accepting.ts";
 import type { CallOptions } from "../../kernel/client/contract.ts";
+import { FOLLOWS } from "../../kernel/client/order.ts";
 import { hasCode, ViewstampError } from "../../kernel/protocol/errors.ts";
 import type { KvDelete, KvPut, KvTransaction } from "../kv/calls.ts";
 import { PAGE_BYTES } from "../kv/pages.ts";
@@ -13,6 +14,8 @@ import { joined, pathOf } from "./messages.ts";
 export const MAX_WAITING_BYTES: number = 32 * 1024 * 1024;
 /** Counts a message's promise, and keeps a batch below the 1000 writes of a transaction. */
 const OVERHEAD_BYTES = 128;
+/** A subscriber must find what was written before the message. */
+const AFTER_WRITES: CallOptions = /* @__PURE__ */ accepted<object>({ [FOLLOWS]: true });
 
 type Write = KvPut | KvDelete;
 
@@ -69,11 +72,8 @@ export class Outbox {
       const writes = this.#nextBatch(maxCount);
       const behind = this.#waiting.length - writes.length;
       maxCount *= 2;
-      // A subscriber must find what was written before the message.
-      const written = this.#writes?.held?.ended();
-      if (written !== undefined) await written;
       try {
-        await this.#store.transact({ writes: joined(writes) }, this.#waiting[0]?.cohort && accepted({}));
+        await this.#store.transact({ writes: joined(writes) }, this.#waiting[0]?.cohort && AFTER_WRITES);
         for (const { resolve } of this.#take(writes.length)) resolve();
       } catch (error) {
         // The batch had no effect. The next call waits for a new session, or times out.

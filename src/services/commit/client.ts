@@ -5,6 +5,8 @@
 
 import type { CallOptions, ClientCore, CommandOptions } from "../../kernel/client/contract.ts";
 import { checkCallOptions } from "../../kernel/client/options.ts";
+import type { Order } from "../../kernel/client/order.ts";
+import { commandCall } from "../../kernel/client/write-queue.ts";
 import { hasCode, MachineError, ViewstampError } from "../../kernel/protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../kernel/protocol/machine-versions.ts";
 import { checkOption } from "../../kernel/protocol/option-checks.ts";
@@ -15,11 +17,11 @@ import type { Finishing, OrderedCalls } from "../jobs/client/connection.ts";
 import { copyOf } from "../jobs/client/contents.ts";
 import { Upload, uploading } from "../jobs/client/parts.ts";
 import { isLarge } from "../jobs/client/values.ts";
+import { keysOf } from "../kv/client/keys-of.ts";
 import { sentWrites } from "../kv/client/sent.ts";
 import type { Use } from "../locks/client/claim.ts";
 import type { Holding } from "../locks/machine/carrier.ts";
 import { COMMIT_CALL, COMMIT_FIELDS, type CommitInput, errorOf, fenced, notHeld } from "./calls.ts";
-import { type Execute, keyOrderOf } from "./key-order.ts";
 
 export async function commit(
   core: ClientCore,
@@ -40,7 +42,7 @@ export async function commit(
   const uses = [...locks] as Use[];
   const own = attempt?.session ?? core.session?.id;
   // The commit could overtake a write that waits. A separate release does not.
-  const mayRelease = ({ claim }: Use): boolean => claim.session === own && !core.writes?.held?.has(claim.firstWrite);
+  const mayRelease = ({ claim }: Use): boolean => claim.session === own && !core.queue?.hasWrites(claim.firstWrite);
   const holding = uses.map((use) => holdingOf(use, release && mayRelease(use)));
   const session = attempt?.session ?? holding.find((one) => one.session === own)?.session;
   const input: CommitInput = { holding, checks, writes: sentWrites(writes), jobs: added, outcome: attempt?.outcome };
@@ -73,35 +75,39 @@ export async function commit(
 /** The jobs must not overtake earlier adds, nor the writes earlier writes to their keys. */
 function send(core: ClientCore, input: CommitInput, options: CommandOptions, calls?: OrderedCalls): Promise<unknown> {
   const { jobs = [], outcome } = input;
-  const order = calls && keyOrderOf(core, calls);
-  const queues = jobs.map(({ queue }) => queue);
-  // The end of a job follows the writes that are held back, as a new job does.
-  if (outcome !== undefined && core.writes?.held?.has(Infinity)) queues.push(outcome.queue);
-  const write = { machine: SYSTEM_MACHINE, command: COMMIT_CALL, input, queues };
-  const executeNow: Execute = (sent, left) => core.execute(SYSTEM_MACHINE, COMMIT_CALL, sent, left);
-  if (isLarge(outcome?.result) || jobs.some(({ data }) => isLarge(data))) {
-    // The caller may change the input while the parts travel.
-    const copy = copyOf(input);
-    const upload = (execute: Execute, left: CommandOptions): Promise<unknown> => sendLarge(core, copy, left, execute);
-    const bytes = jobs.reduce((sum, { data }) => sum + (isLarge(data) ? data.encoded.length : 0), 0);
-    return order?.enqueueUpload(write, options, bytes, upload) ?? upload(executeNow, options);
+  const isUpload = isLarge(outcome?.result) || jobs.some(({ data }) => isLarge(data));
+  if (!isUpload && (calls === undefined || jobs.length === 0)) {
+    calls?.flush();
+    return core.execute(SYSTEM_MACHINE, COMMIT_CALL, input, options, orderOf);
   }
-  if (order !== undefined && (queues.length > 0 || order.mustWait(write))) return order.enqueue(write, options);
-  calls?.flush();
-  return executeNow(input, options);
+  const [order, queues] = [keysOf(COMMIT_CALL, input), jobs.map(({ queue }) => queue)];
+  // The caller may change the input and the options while the commit waits.
+  if (isUpload) {
+    const copy = copyOf(input);
+    const upload = (left: CommandOptions): Promise<unknown> => sendLarge(core, copy, left);
+    const bytes = jobs.reduce((sum, { data }) => sum + (isLarge(data) ? data.encoded.length : 0), 0);
+    return calls?.reserving(queues, { order, options: { ...options }, bytes, send: upload }) ?? upload(options);
+  }
+  const command = commandCall(core, SYSTEM_MACHINE, COMMIT_CALL, input, options);
+  return calls!.reserving(queues, { ...command, order: { ...order, group: calls! } });
+}
+
+/** The end of a job lets others go on, as a new job does. */
+function orderOf(command: string, input: unknown): Order {
+  const { jobs = [], outcome } = input as CommitInput;
+  return { ...keysOf(command, input), followsAll: jobs.length > 0 || outcome !== undefined };
 }
 
 function sendLarge(
   core: ClientCore,
   { jobs = [], outcome, ...rest }: CommitInput,
   options: CommandOptions,
-  execute: Execute,
 ): Promise<unknown> {
   return uploading(new Upload(core, outcome === undefined ? "data" : "work", options), async (upload) => {
     const staged = [];
     for (const job of jobs) staged.push(await upload.stage(job.queue, job, "data"));
     const input = { ...rest, jobs: staged, outcome: outcome && (await upload.stage(outcome.queue, outcome, "result")) };
-    return execute(input, upload.options);
+    return core.execute(SYSTEM_MACHINE, COMMIT_CALL, input, upload.options, orderOf);
   });
 }
 

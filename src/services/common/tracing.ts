@@ -23,8 +23,6 @@ export interface TracedAttempt {
 export interface Tracer extends CallTracer {
   /** Identifies the caller's span, to be stored with a job. */
   current(): string | undefined;
-  /** Returns a function that restores the caller's trace context, for a call that is sent later. */
-  capture(): TracedWork["within"];
   lockWait(names: readonly string[], mode: string): TracedWork | undefined;
   attempt(attempt: TracedAttempt): TracedWork;
 }

@@ -234,8 +234,9 @@ export type KvCommands = {
    * If a later batch fails, the error has `outcomeUnknown`. Repeat the call in that case.
    *
    * A connected client's later writes under the prefix wait until the last batch has ended, so they are not deleted.
-   * Its other commands wait behind those writes only until a second batch begins, and its reads never wait. Keys that
-   * another client or an edge client writes meanwhile may be deleted.
+   * Whatever lets others go on waits behind those writes: a lock's release, a job, a step's record, a message, or a
+   * command of your own machine. Writes to other keys wait only until a second batch begins, and reads never wait. Keys
+   * that another client or an edge client writes meanwhile may be deleted.
    * @param prefix
    */
   readonly deletePrefix: Command<KvState, string, KvDeleted>;

@@ -5,6 +5,7 @@
 import type { VersionedInput } from "../../kernel/machine/definitions/definition.ts";
 import { callsWith, type Signature } from "../../kernel/machine/definitions/signature.ts";
 import type { KvPut, KvTransaction } from "./calls.ts";
+import { keysOf } from "./client/keys-of.ts";
 import { methodsOf } from "./client/methods.ts";
 import { checkFence, sentWrite, sentWrites, withoutIdleNeverEarly } from "./client/sent.ts";
 import { wholeCalls } from "./client/whole.ts";
@@ -46,6 +47,7 @@ export const KV_SIGNATURE: Signature = {
   }),
   client: { lowestVersion, errorOf, methods: methodsOf },
   wrapCalls: wholeCalls,
+  orderOf: keysOf,
 };
 
 /** Version 1 refuses unknown fields even if they are `undefined`, so a plain call is sent without them. */

@@ -7,6 +7,7 @@ import { openTest } from "../../../src/entry/testing.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { SEED, sample } from "../../harness/seeds.ts";
+import { tally } from "../../harness/tally.ts";
 
 const KEYS = ["a", "a/1", "a/2", "a/b/1", "a/b/2", "b/1", "c"];
 const PREFIXES = ["a", "a/", "a/b/", "b/"];
@@ -110,7 +111,7 @@ test("so do those with prefix deletes of several batches", async () => {
  * calls that read the key or delete it again, and ends with a call after which someone else reads it.
  */
 async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<void> {
-  await using app = await openTest();
+  await using app = await openTest({ machines: [tally] });
   const random = new Random(seed);
   const channels = createChannels(app.kv);
   const key = "p/z";
@@ -124,6 +125,12 @@ async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<v
     await storedAt(app, key);
     return { lock, next };
   };
+  /** The handler looks as soon as its call has been stored. */
+  const inJob = (name: string, call) => async () => (write) => {
+    app.jobs.work(name, (job) => call(job, write).then(look));
+    return [app.jobs.add(name, 0).then(({ id }) => app.jobs.result(name, id))];
+  };
+  const { add } = app.machines.tally;
   /** Each prepares, and returns a function that makes the writes and then lets the reader go on. */
   const endings = {
     release: async () => {
@@ -152,6 +159,30 @@ async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<v
     add: async () => (write) => [write(), app.jobs.add("look", 0)],
     commitJob: async () => (write) => [write(), app.commit({ jobs: [{ queue: "look", data: 0 }] })],
     publish: async () => (write) => [write(), channels.publish("look", 0)],
+    step: inJob("step", (job, write) => job.step("write", () => void write())),
+    call: inJob("call", (job, write) => Promise.all([write(), job.call("add", add, { name: "a", by: 1 })])),
+    stream: async () => {
+      const read = Promise.withResolvers<void>();
+      const { id } = await app.jobs.add("stream", 0);
+      return (write) => {
+        async function* source() {
+          write();
+          yield "written";
+          await read.promise;
+        }
+        app.jobs.work("stream", (job) => job.stream("values", source));
+        const reading = async () => {
+          for await (const event of app.jobs.read("stream", id))
+            if (event.values.includes("written")) await look().then(read.resolve);
+        };
+        return [reading()];
+      };
+    },
+    message: async () => {
+      const { id } = await app.jobs.add("idle", 0);
+      return (write) => [write(), app.jobs.send("idle", id, "go").then(look)];
+    },
+    machine: async () => (write) => [write(), add({ name: "a", by: 1 }).then(look)],
   };
   for (const [name, prepare] of Object.entries(endings)) {
     const what = `seed ${seed}, ${obstacle}, ${name}`;
@@ -199,7 +230,7 @@ async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<v
 }
 
 for (const obstacle of ["delete", "commit"] as const)
-  test(`generated writes behind a slow ${obstacle} keep their order, and precede releases, jobs and messages`, async () => {
+  test(`generated writes behind a slow ${obstacle} keep their order, and precede whatever lets others go on`, async () => {
     for (let seed = SEED; seed < SEED + sample(1, 10); seed++) await runBehind(seed, obstacle);
   });
 
@@ -266,6 +297,37 @@ test("a long prefix delete spares later writes, keeps the order of jobs, and hol
   assert.equal(taken, ["first", "second"]);
 });
 
+test("a long prefix delete alone holds up no step, job, message or command of a machine", async () => {
+  await using app = await openTest({ machines: [tally] });
+  await Promise.all(Array.from({ length: 24 }, (_, n) => fill(app, `a/${n}`)));
+  app.jobs.work("q", (job) => job.step("add", () => app.machines.tally.add({ name: "a", by: 1 })));
+  const deletion = app.kv.deletePrefix("a/");
+  const job = app.jobs.add("q", 0).then(({ id }) => app.jobs.result("q", id));
+  const others = Promise.all([job, createChannels(app.kv).publish("news", 0), app.locks.request("l", () => {})]);
+  assert.is(await Promise.race([deletion, others.then(() => "others")]), "others");
+  await deletion;
+});
+
+test("workers, reads and requests for locks pass the writes, jobs and releases that wait for a delete", async () => {
+  await using app = await openTest();
+  await Promise.all(Array.from({ length: 16 }, (_, n) => fill(app, `a/${n}`)));
+  const locks = await Promise.all(Array.from({ length: 300 }, (_, n) => app.locks.acquire(`l${n}`)));
+  await app.jobs.add("q", 0);
+  const deletion = app.kv.deletePrefix("a/");
+  const waiting = [app.kv.put({ key: "a/z", value: "" }), app.jobs.add("q", 1), ...locks.map((one) => one.release())];
+  const taken = new Promise((resolve) => app.jobs.work("q", resolve));
+  const others = Promise.all([taken, app.jobs.counts("q"), app.kv.get("a/z"), app.locks.acquire("other")]);
+  assert.is(await Promise.race([deletion, ...waiting, others.then(() => "others")]), "others");
+  await Promise.all(waiting);
+});
+
+test("more writes may wait for a delete than the client can send at once", async () => {
+  await using app = await openTest();
+  const deletion = app.kv.deletePrefix("a/");
+  await Promise.all([deletion, ...Array.from({ length: 1500 }, () => app.kv.increment({ key: "a/n" }))]);
+  assert.is(await storedAt(app, "a/n"), "1500");
+});
+
 test("no command passes a write that waits for a short prefix delete", async () => {
   await using app = await openTest();
   const lock = await app.locks.acquire("l");
@@ -279,6 +341,14 @@ test("no command passes a write that waits for a short prefix delete", async () 
   };
   await Promise.all(Object.entries(calls).map(([name, call]) => call.then(() => order.push(name))));
   assert.equal(order.slice(0, 3), ["delete", "put", "marker"]);
+});
+
+test("a wait for a result follows the job's add behind short prefix deletes", async () => {
+  await using app = await openTest();
+  app.jobs.work("q", () => "done");
+  const writes = [1, 2, 3, 4].flatMap(() => [app.kv.deletePrefix("a/"), app.kv.put({ key: "a/1", value: "" })]);
+  const [, result] = await Promise.all([app.jobs.add("q", 0, { id: "j" }), app.jobs.result("q", "j"), ...writes]);
+  assert.is(result, "done");
 });
 
 test("a job.call follows an earlier commit with a large job", async () => {

@@ -87,6 +87,26 @@ test("a client and the edge client cover every key", async () => {
   await coversAll(edgeClient({ cluster: urls, timeoutMs: PATIENT_CLIENT.timeoutMs }).kv);
 });
 
+test("a delete of several batches calls optimistic once, and shows its patch until the last", async () => {
+  const { urls } = await Cluster.ready(["a"]);
+  await using client = await connect({ ...PATIENT_CLIENT, cluster: urls, machine: kv });
+  await using app = await openTest();
+  for (const keys of [app.kv, client]) {
+    const store = keys.get.store((await fill(keys, "p/", 2001, "old", 1000)).at(-1));
+    const seen: unknown[] = [];
+    const unsubscribe = store.subscribe(({ value }) => value?.value === seen.at(-1) || seen.push(value?.value));
+    await store.sync();
+    let count = 0;
+    const optimistic = (update) => {
+      count++;
+      update(store, () => ({ value: "going" }));
+    };
+    assert.equal(await keys.deletePrefix("p/", { optimistic }), { deleted: 2001, more: false });
+    assert.equal([count, seen], [1, ["old", "going", undefined]]);
+    unsubscribe();
+  }
+});
+
 test("a client without jobs spares its later writes, however many, and close sends them", async () => {
   const { urls } = await Cluster.ready(["a"]);
   const options = { ...PATIENT_CLIENT, cluster: urls, machine: kv };

@@ -15,6 +15,8 @@ export interface Signature extends Pick<AnyMachine, "name" | "version" | "client
   readonly signature?: Signature;
   /** Returns the calls of a client that replace its plain ones. The second parameter is a `ClientCore`. */
   readonly wrapCalls?: (calls: never, core: never) => object;
+  /** Returns the `Order` of a command among its client's calls. Without it, each follows all earlier writes. */
+  readonly orderOf?: (command: string, input: unknown) => object;
 }
 
 export function callsWith(schemas: Readonly<Record<string, Schema>>): Calls {

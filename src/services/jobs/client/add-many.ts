@@ -5,6 +5,8 @@
 
 import { accepted, isAccepted } from "../../../kernel/client/accepting.ts";
 import type { CallOptions } from "../../../kernel/client/contract.ts";
+import { checkCallOptions } from "../../../kernel/client/options.ts";
+import { inTurn } from "../../../kernel/client/order.ts";
 import { checkInput } from "../../../kernel/machine/checks/input.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { Added } from "../machine/calls.ts";
@@ -33,10 +35,11 @@ export async function addMany(
   const { core, client, closed } = connection;
   const additions = Array.from(items, (item, index) => checked(connection, queue, item, index));
   const added: Added[] = [];
+  let isLong = false;
   const sendParts = async (first: CallOptions): Promise<void> => {
-    const later = isAccepted(first) ? accepted(options) : options;
+    const later = inTurn(isAccepted(first) ? accepted(options) : options);
     // The session tells how large a command may be.
-    if (client.session === undefined) await client.openSession(first);
+    if (isLong && client.session === undefined) await client.openSession(first);
     while (added.length < additions.length) {
       const jobs: Addition["job"][] = [];
       let bytes = 0;
@@ -61,10 +64,11 @@ export async function addMany(
     fitsInBatch(connection, additions.length, total) &&
     !additions.some(({ job }) => isLarge(job.data));
   try {
-    const send = (left: CallOptions): Promise<void> =>
-      isOneCall() ? sendParts(left) : calls.reserving([queue], () => sendParts(left));
+    checkCallOptions(options);
     // A list of any length may wait, so it counts as its first part.
-    await calls.call(options, send, Math.min(total, connection.batchBytes), [queue]);
+    const bytes = Math.min(total, connection.batchBytes);
+    if (isOneCall()) await calls.call(options, sendParts, bytes, queue);
+    else await calls.reserving([queue], { order: {}, options, bytes, send: sendParts }, () => (isLong = !isOneCall()));
     return added;
   } catch (error) {
     throw extended(error, `after ${added.length} of ${additions.length} jobs`, { added });

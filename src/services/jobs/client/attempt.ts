@@ -178,7 +178,7 @@ export class Attempt implements AttemptControl {
       const steps = this.#run.finish(result);
       const commits = this.isLive ? this.#calls?.commitsEnded() : undefined;
       // A caller that awaits the result, and the next job with the same key, must see the handler's writes.
-      const written = owner.connection.core.writes?.held?.ended();
+      const written = owner.connection.core.queue?.written();
       const rest = (commits ?? written) === undefined ? steps : Promise.all([steps, commits, written]);
       // Whatever still runs may change the result.
       const returned = (rest ?? this.#run.link?.sending) === undefined ? result : copyOf(result);
@@ -206,7 +206,7 @@ export class Attempt implements AttemptControl {
       };
       if (this.isLive && this.#isLast(isPermanent(error))) this.#run.link?.flushChildren();
       // A write that the handler has left behind must not land after those of the next attempt.
-      const written = owner.connection.core.writes?.held?.ended();
+      const written = owner.connection.core.queue?.written();
       return this.#run.stop(written === undefined ? report : () => void written.then(report));
     }
     this.#vacate(false);

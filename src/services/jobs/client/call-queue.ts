@@ -1,13 +1,23 @@
 /**
- * Sends the application's calls in the order in which they were made, a bounded number at a time. Consecutive adds to
- * one queue share a log entry.
+ * Sends the application's calls in order, a bounded number at a time. Consecutive adds to one queue share a log entry.
+ * Each call first takes its turn in the core's `WriteQueue`, where a job's queue is a lane.
  * @module
  */
 
-import { offAbort, onAbort } from "../../../kernel/client/aborts.ts";
-import { accepted, type Cohort, isAccepted } from "../../../kernel/client/accepting.ts";
+import { ACCEPTED, accepted, type Cohort, isAccepted } from "../../../kernel/client/accepting.ts";
 import type { CallOptions } from "../../../kernel/client/contract.ts";
 import { checkQueryOptions } from "../../../kernel/client/options.ts";
+import { IN_TURN, inTurn, type Order } from "../../../kernel/client/order.ts";
+import {
+  MAX_WAITING_BYTES,
+  MAX_WAITING_CALLS,
+  msUntil,
+  type QueuedCall,
+  type Turn,
+  type WriteQueue,
+  watchUnsent,
+  writeQueueOf,
+} from "../../../kernel/client/write-queue.ts";
 import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { type TracedWork, tracing } from "../../common/tracing.ts";
 import type { Added } from "../machine/calls.ts";
@@ -19,13 +29,10 @@ import { copyOf } from "./contents.ts";
 import { Upload, uploading } from "./parts.ts";
 import { isLarge } from "./values.ts";
 
-const MAX_WAITING_CALLS = 100_000;
-const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 /** Space for the queue's name and the rest of `addMany`. */
 const BATCH_OVERHEAD_BYTES = 3 * MAX_NAME_LENGTH + 64;
 
 interface Call {
-  readonly kind: "read" | "write";
   readonly request: AddRequest | ((options: never) => Promise<unknown>);
   readonly options: CallOptions;
   /** Set while this is a write that `close` would send. */
@@ -33,9 +40,7 @@ interface Call {
   /** As for a command that waits in the session; see `Holds`. */
   readonly mayOutliveSession: (() => boolean) | undefined;
   readonly bytes: number;
-  /** The queues that it concerns, and anything else whose calls must keep their order. */
-  readonly queues: readonly unknown[];
-  readonly madeAt: number;
+  readonly endsAt: number;
   readonly inTrace: TracedWork["within"] | undefined;
   readonly resolve: (value: never) => void;
   readonly reject: (error: unknown) => void;
@@ -56,18 +61,12 @@ export function fitsInBatch({ batchBytes }: JobsConnection, count: number, bytes
 
 export class CallQueue {
   readonly #connection: JobsConnection;
+  readonly #order: WriteQueue;
   readonly #maxInFlight: number;
   readonly #onDueJob: (queue: string) => void;
   #waiting: Set<Call> = new Set();
   /** The adds of this iteration. Most are sent at its end, and never need a timer here. */
   readonly #gathered: Call[] = [];
-  /** The queues to which a list or a value is being sent in parts, and the later calls about them, in order. */
-  readonly #reserved: Set<unknown> = new Set();
-  readonly #parked: Set<Call> = new Set();
-  /** The other queues of parked commits, each with its first such commit, which later calls must not overtake. */
-  readonly #blocked: Map<unknown, Call> = new Map();
-  /** Whether a write of keys alone is parked. A later job must not overtake it, whatever its queue. */
-  #hasParkedKeys = false;
   #waitingBytes = 0;
   #inFlight = 0;
   /** A call is under way that may have to be sent again in another form, and later calls must not overtake it. */
@@ -78,6 +77,7 @@ export class CallQueue {
   /** `onDueJob` is called right after an add without a delay has been sent. */
   constructor(connection: JobsConnection, maxInFlight: number, onDueJob: (queue: string) => void) {
     this.#connection = connection;
+    this.#order = writeQueueOf(connection.core);
     this.#maxInFlight = maxInFlight;
     this.#onDueJob = onDueJob;
   }
@@ -87,42 +87,55 @@ export class CallQueue {
     options: Options | undefined,
     send: (options: Options) => Promise<Result>,
     bytes = 0,
-    queues: readonly unknown[] = [],
+    queue?: string,
   ): Promise<Result> {
-    return this.#enqueue("write", send, keptCopyOf(options), bytes, queues);
+    return this.#inTurn("write", send, keptCopyOf(options), bytes, queue);
   }
 
   /** As `call`, but `close` waits for this call only if it is part of an accepted write. */
   ask<Options extends CallOptions, Result>(
     options: Options | undefined,
     send: (options: Options) => Promise<Result>,
-    queues: readonly unknown[] = [],
+    queue?: string,
+    order?: Order,
   ): Promise<Result> {
-    return this.#enqueue("read", send, keptCopyOf(options), 0, queues);
+    return this.#inTurn("read", send, keptCopyOf(options), 0, queue, order);
   }
 
   /**
-   * For a `send` that makes several calls: later calls about these queues wait until it has ended, and others go on.
+   * Later calls about these queues, and about the keys of `order`, wait until the turn of `send` has ended. They go on
+   * at once if the call no longer `isLong` when its turn has come.
    */
-  async reserving<Result>(queues: readonly unknown[], send: () => Promise<Result>): Promise<Result> {
-    for (const queue of queues) this.#reserved.add(queue);
-    try {
-      return await send();
-    } finally {
-      for (const queue of queues) this.#reserved.delete(queue);
-      this.#unpark();
-    }
+  reserving<Result>(
+    queues: readonly string[],
+    { order, options, bytes, send }: Omit<QueuedCall<Result>, "isWrite">,
+    isLong: () => boolean = always,
+  ): Promise<Result> {
+    this.#checkOpen(options);
+    const begin = (first: CallOptions, turn: Turn): Promise<Result> => {
+      if (!isLong()) turn.end();
+      return this.#enqueue("write", (left: CallOptions) => send(left, turn), first, bytes);
+    };
+    const lanes = queues.flatMap((queue) => [`write ${queue}`, `read ${queue}`]);
+    return this.#order.run({
+      order: { ...order, lanes, followsAll: true },
+      options,
+      bytes,
+      isWrite: true,
+      send: begin,
+    });
   }
 
   /** As `call`, for a command about one queue whose large value `send` stages first. */
-  upload<Result>(
-    options: CallOptions | undefined,
+  async upload<Result>(
+    given: CallOptions | undefined,
     { queue, bytes, use }: Omit<StageInput, "number">,
     send: (upload: Upload) => Promise<Result>,
   ): Promise<Result> {
-    const run = (left: CallOptions): Promise<Result> =>
-      this.reserving([queue], () => uploading(new Upload(this.#connection.core, use, left), send));
-    return this.call(options, run, bytes, [queue]);
+    const options = keptCopyOf(given);
+    checkQueryOptions(options);
+    const run = (left: CallOptions): Promise<Result> => uploading(new Upload(this.#connection.core, use, left), send);
+    return this.reserving([queue], { order: {}, options, bytes, send: run });
   }
 
   /** The job must be valid, or it would fail the adds that it is merged with. */
@@ -133,13 +146,12 @@ export class CallQueue {
       );
     // A traced add has a span of its own, under that of its caller, so we do not merge it.
     const canMerge = options.signal === undefined && options.timeoutMs === undefined && job.trace === undefined;
-    return this.#enqueue("write", { queue, job, canMerge }, options, bytes, [queue]);
+    return this.#inTurn("write", { queue, job, canMerge }, options, bytes, queue);
   }
 
   flush(): void {
     while (this.#waiting.size > 0 && !this.#isHeld && this.#inFlight < this.#maxInFlight) {
       const calls = this.#takeNext();
-      if (calls.length === 0) return;
       void (calls[0]?.inTrace?.(() => this.#send(calls)) ?? this.#send(calls));
     }
   }
@@ -150,13 +162,45 @@ export class CallQueue {
   }
 
   rejectWaiting(error: unknown): void {
-    for (const call of [...this.#parked, ...this.#waiting]) this.#settled(this.#remove(call)).reject(error);
+    for (const call of [...this.#waiting]) this.#settled(this.#remove(call)).reject(error);
   }
 
   /** A write that waits here ends with the session exactly if it would have ended there. */
   sessionLost(error: Error): void {
-    for (const call of [...this.#parked, ...this.#waiting])
+    for (const call of [...this.#waiting])
       if (call.mayOutliveSession?.() !== true) this.#settled(this.#remove(call)).reject(error);
+  }
+
+  #inTurn<Result>(
+    kind: "read" | "write",
+    request: Call["request"],
+    options: CallOptions,
+    bytes: number,
+    queue: unknown,
+    declared?: Order,
+  ): Promise<Result> {
+    try {
+      if (typeof request === "function" || !request.canMerge) checkQueryOptions(options);
+      if (this.#order.isEmpty) return this.#enqueue(kind, request, options, bytes);
+      this.#checkOpen(options);
+      const isWrite = kind === "write" || isAccepted(options);
+      // A read waits for a reserved queue, but passes a single command that is displaced.
+      const lanes = typeof queue !== "string" ? [] : [isWrite ? `write ${queue}` : `read ${queue}`];
+      const send = (left: CallOptions, turn: Turn): Promise<Result> => {
+        turn.end();
+        return this.#enqueue(kind, request, left, bytes);
+      };
+      const order: Order = { ...declared, lanes, followsAll: isWrite, group: this };
+      return this.#order.run({ order, options, bytes, isWrite, send });
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #checkOpen(options: CallOptions): void {
+    options.signal?.throwIfAborted();
+    this.#connection.closed.throwIfAborted();
+    if (this.#refusal !== undefined && !isAccepted(options)) throw this.#refusal;
   }
 
   #enqueue<Result>(
@@ -164,32 +208,26 @@ export class CallQueue {
     request: Call["request"],
     options: CallOptions,
     bytes: number,
-    queues: Call["queues"],
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
-      const { core, timers, closed } = this.#connection;
+      const { core, timers, timeoutMs } = this.#connection;
       const canMerge = typeof request !== "function" && request.canMerge;
-      if (!canMerge) checkQueryOptions(options);
-      options.signal?.throwIfAborted();
-      closed.throwIfAborted();
-      if (this.#refusal !== undefined && !isAccepted(options)) throw this.#refusal;
+      this.#checkOpen(options);
       if (this.#isFull) this.flush();
       if (this.#isFull) {
-        const message = `${this.#waiting.size + this.#parked.size} calls with ${this.#waitingBytes} bytes wait to be sent; await some, or use addMany`;
+        const message = `${this.#waiting.size} calls with ${this.#waitingBytes} bytes wait to be sent; await some, or use addMany`;
         throw new ViewstampError("Overloaded", message);
       }
       const inTrace = tracing.tracer?.capture();
       const cohort = kind === "write" && !isAccepted(options) ? core.writes?.accept() : undefined;
       const call: Call = {
-        kind,
         request,
         options,
         cohort,
         mayOutliveSession: kind === "write" || isAccepted(options) ? core.holds?.whileNone() : always,
         bytes,
-        queues,
         inTrace,
-        madeAt: timers.now(),
+        endsAt: timers.now() + (options.timeoutMs ?? timeoutMs),
         resolve,
         reject,
         unwatch: undefined,
@@ -207,7 +245,7 @@ export class CallQueue {
   }
 
   get #isFull(): boolean {
-    return this.#waiting.size + this.#parked.size >= MAX_WAITING_CALLS || this.#waitingBytes >= MAX_WAITING_BYTES;
+    return this.#waiting.size >= MAX_WAITING_CALLS || this.#waitingBytes >= MAX_WAITING_BYTES;
   }
 
   #flushSoon(): void {
@@ -220,30 +258,11 @@ export class CallQueue {
     });
   }
 
-  #isTaken(queue: unknown): boolean {
-    return this.#reserved.has(queue) || this.#blocked.has(queue);
-  }
-
-  #unpark(): void {
-    this.#waiting = new Set([...this.#parked, ...this.#waiting]);
-    this.#parked.clear();
-    this.#blocked.clear();
-    this.#hasParkedKeys = false;
-  }
-
   /** Takes the oldest call, and the adds that can be merged with it. */
   #takeNext(): Call[] {
     const calls: Call[] = [];
     let bytes = 0;
     for (const call of this.#waiting) {
-      const followsKeys = this.#hasParkedKeys && call.kind === "write" && namesQueue(call);
-      if (followsKeys || call.queues.some((queue) => this.#isTaken(queue))) {
-        this.#hasParkedKeys ||= !namesQueue(call);
-        this.#waiting.delete(call);
-        this.#parked.add(call);
-        for (const queue of call.queues) if (!this.#isTaken(queue)) this.#blocked.set(queue, call);
-        continue;
-      }
       bytes += call.bytes;
       const first = calls[0];
       if (first && (!areMergeable(first, call) || !fitsInBatch(this.#connection, calls.length + 1, bytes))) break;
@@ -304,13 +323,6 @@ export class CallQueue {
 
   #remove(call: Call): Call {
     this.#waiting.delete(call);
-    if (
-      this.#parked.delete(call) &&
-      (!namesQueue(call) || call.queues.some((queue) => this.#blocked.get(queue) === call))
-    ) {
-      this.#unpark();
-      this.#flushSoon();
-    }
     this.#waitingBytes -= call.bytes;
     call.unwatch?.();
     return call;
@@ -324,37 +336,16 @@ export class CallQueue {
 
   /** Lets the signal and the time limit of a call end it, if it is still waiting. */
   #watch(call: Call): void {
-    if (!this.#waiting.has(call) && !this.#parked.has(call)) return;
+    if (!this.#waiting.has(call)) return;
     call.unwatch?.();
-    const { signal } = call.options;
-    const leftMs = this.#timeLeft(call);
-    const abort = (): void => this.#settled(this.#remove(call)).reject(signal?.reason);
-    const expire = (): void => {
-      const cause = this.#connection.core.trouble;
-      const message = `the call timed out behind earlier calls, and was not sent${cause ? `: ${cause.message}` : ""}`;
-      this.#settled(this.#remove(call)).reject(new ViewstampError("Timeout", message, { cause }));
-    };
-    const timer = leftMs === Infinity ? undefined : this.#connection.timers.setTimer(leftMs, expire);
-    if (signal !== undefined) onAbort(signal, abort);
-    call.unwatch = () => {
-      timer?.cancel();
-      if (signal !== undefined) offAbort(signal, abort);
-    };
+    const giveUp = (error: unknown): void => this.#settled(this.#remove(call)).reject(error);
+    call.unwatch = watchUnsent(this.#connection.core, call.options, call.endsAt, giveUp);
   }
 
-  #optionsOf(call: Call): CallOptions {
-    const options = call.unwatch === undefined ? call.options : { ...call.options, timeoutMs: this.#timeLeft(call) };
-    return call.cohort === undefined ? options : accepted(options);
+  #optionsOf({ options, unwatch, endsAt, cohort }: Call): CallOptions {
+    const left = unwatch === undefined ? options : { ...options, timeoutMs: msUntil(this.#connection.core, endsAt) };
+    return cohort === undefined ? inTurn(left) : ({ ...left, [IN_TURN]: true, [ACCEPTED]: true } as CallOptions);
   }
-
-  #timeLeft({ options, madeAt }: Call): number {
-    const { timers, timeoutMs } = this.#connection;
-    return Math.max(1, (options.timeoutMs ?? timeoutMs) - Math.floor(timers.now() - madeAt));
-  }
-}
-
-function namesQueue({ queues }: Call): boolean {
-  return queues.some((queue) => typeof queue === "string");
 }
 
 function always(): boolean {
@@ -366,7 +357,13 @@ function keptCopyOf(options: CallOptions | undefined): CallOptions {
   return isAccepted(options) ? accepted(copy) : copy;
 }
 
-function areMergeable({ request: a, cohort: first }: Call, { request: b, cohort: second }: Call): boolean {
-  if ((first === undefined) !== (second === undefined)) return false;
+function isCounted({ cohort, options }: Call): boolean {
+  return cohort !== undefined || isAccepted(options);
+}
+
+function areMergeable(first: Call, second: Call): boolean {
+  const { request: a } = first;
+  const { request: b } = second;
+  if (isCounted(first) !== isCounted(second)) return false;
   return typeof a !== "function" && typeof b !== "function" && a.canMerge && b.canMerge && a.queue === b.queue;
 }

@@ -16,6 +16,7 @@ import { expiredError } from "../../../kernel/client/errors.ts";
 import { DEFAULT_GRACE_MS, sendLastWrites, writesLeftMs } from "../../../kernel/client/last-writes.ts";
 import { LIVE_OPTION_NAMES } from "../../../kernel/client/live.ts";
 import { type ClientTuning, numbersOf } from "../../../kernel/client/options.ts";
+import { type OrderOf, unordered } from "../../../kernel/client/order.ts";
 import { checkInput } from "../../../kernel/machine/checks/input.ts";
 import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import {
@@ -137,18 +138,20 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     this.#onWork = setup.onWork;
     this.#sharesCore = setup.close !== undefined;
     if (setup.shutdown !== undefined) setup.shutdown.stopJobs = () => this.#stop();
-    const send = (name: string) => (input: unknown, options?: CallOptions) =>
-      core.execute(JOBS_SIGNATURE.name, name, input, options) as Promise<never>;
+    const send = (name: string, orderOf?: OrderOf) => (input: unknown, options?: CallOptions) =>
+      core.execute(JOBS_SIGNATURE.name, name, input, options, orderOf) as Promise<never>;
     this.#connection = {
       core,
       client,
       unchecked: {
         add: send("add"),
         addMany: send("addMany"),
-        work: send("work"),
+        // This call keeps all the jobs of a worker going, so an attempt waits for its writes before it reports its end.
+        work: send("work", unordered),
         journal: send("journal"),
         stream: send("stream"),
-        follow: send("follow"),
+        follow: send("follow", unordered),
+        fire: send("fire", unordered),
       },
       timers: core.environment,
       scheduler: new HandlerScheduler(core.environment, () => core.session),
@@ -246,7 +249,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
         ? this.#calls.upload(own, { queue, bytes, use: "work" }, async (upload) =>
             this.#client.send(await upload.stage(queue, input, "value"), upload.options),
           )
-        : this.#calls.call(own, (left) => this.#client.send(input, left), bytes, [queue]);
+        : this.#calls.call(own, (left) => this.#client.send(input, left), bytes, queue);
     const sender = currentScopes().findLast(isTry)?.attempt;
     try {
       return await send();
@@ -806,7 +809,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     const sendOne: Send = (call, input) => {
       const send = (left: QueryOptions): Promise<unknown> => this.#client[call as "counts"](input as string, left);
       // A local read must work without a primary, when the other calls wait.
-      return options.consistency === "local" ? send(options) : this.#calls.ask(options, send, [Object(input).queue]);
+      return options.consistency === "local" ? send(options) : this.#calls.ask(options, send, Object(input).queue);
     };
     return (call, input) =>
       call === "get" || call === "readStep" ? askWhole(sendOne, call, input as JobRef) : sendOne(call, input);

@@ -7,6 +7,7 @@ import { sleep } from "../../../kernel/client/aborts.ts";
 import type { MachineClient } from "../../../kernel/client/connect.ts";
 import type { CallOptions, ClientCore } from "../../../kernel/client/contract.ts";
 import { isTransient, retryDelayMs } from "../../../kernel/client/retry.ts";
+import type { QueuedCall } from "../../../kernel/client/write-queue.ts";
 import type { Environment } from "../../../kernel/protocol/environment.ts";
 import type { SessionId } from "../../../kernel/protocol/session.ts";
 import { MAX_DATA_BYTES, MIN_PART_BYTES } from "../machine/limits.ts";
@@ -26,13 +27,7 @@ export interface Finishing {
 /** What a commit needs of `CallQueue`. */
 export interface OrderedCalls {
   flush(): void;
-  call(
-    options: CallOptions,
-    send: (options: CallOptions) => Promise<unknown>,
-    bytes: number,
-    queues: readonly unknown[],
-  ): Promise<unknown>;
-  reserving<Result>(queues: readonly unknown[], send: () => Promise<Result>): Promise<Result>;
+  reserving(queues: readonly string[], call: Omit<QueuedCall<unknown>, "isWrite">): Promise<unknown>;
 }
 
 /** Commits build on jobs, so the client is given this function and does not import it. */
@@ -53,7 +48,10 @@ export interface JobsConnection {
   /**
    * For inputs that this client has built from checked values. They skip its schemas, but not those of the replicas.
    */
-  readonly unchecked: Pick<MachineClient<JobsMachine>, "add" | "addMany" | "work" | "journal" | "stream" | "follow">;
+  readonly unchecked: Pick<
+    MachineClient<JobsMachine>,
+    "add" | "addMany" | "work" | "journal" | "stream" | "follow" | "fire"
+  >;
   readonly timers: Environment;
   readonly scheduler: HandlerScheduler;
   readonly commit: (request: Commit, options?: CallOptions, attempt?: Finishing) => Promise<Committed>;

@@ -40,7 +40,7 @@ export class Firing {
     const { name, revision } = schedule;
     this.#names.add(name);
     try {
-      await connection.client.fire(
+      await connection.unchecked.fire(
         { name, queue, revision, slots: slotsOf(schedule) },
         { session, timeoutMs: Infinity },
       );

@@ -2,8 +2,10 @@
  * Sends and fetches large values in parts (docs/internals/jobs.md#large-values).
  * @module
  */
+
 import { sleep } from "../../../kernel/client/aborts.ts";
 import type { ClientCore, CommandOptions } from "../../../kernel/client/contract.ts";
+import { unordered } from "../../../kernel/client/order.ts";
 import { isTransient, retryDelayMs } from "../../../kernel/client/retry.ts";
 import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { JobRef } from "../machine/calls.ts";
@@ -71,12 +73,12 @@ export class Upload {
     const ref = { queue, number: ++sender.lastNumber };
     this.#staged.push(ref);
     const input = { ...ref, bytes: encoded.length, use: this.use, ...(this.#attempt && { attempt: this.#attempt }) };
-    const parts = await core.execute(MACHINE, "stage", input, options);
+    const parts = await core.execute(MACHINE, "stage", input, options, unordered);
     const sendPart = async (index: number): Promise<void> => {
       const part = encoded.subarray(index * size, (index + 1) * size);
       sender.partsInFlight++;
       try {
-        await core.execute(MACHINE, "stagePart", { ...ref, index, part }, options);
+        await core.execute(MACHINE, "stagePart", { ...ref, index, part }, options, unordered);
       } finally {
         sender.partsInFlight--;
       }
@@ -88,9 +90,10 @@ export class Upload {
   /** Never rejects. If it fails for good, the session has ended, or has staged nothing. */
   async #unstage(ref: StagedRef): Promise<void> {
     const { environment } = this.#core;
+    const options = { session: this.options.session!, timeoutMs: Infinity };
     for (let retries = 0; ; retries++)
       try {
-        await this.#core.execute(MACHINE, "unstage", ref, { session: this.options.session!, timeoutMs: Infinity });
+        await this.#core.execute(MACHINE, "unstage", ref, options, unordered);
         return;
       } catch (error) {
         if (!isTransient(error)) return;

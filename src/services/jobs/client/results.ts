@@ -125,7 +125,9 @@ export class Results {
     let answers: readonly FollowAnswer[] = [];
     try {
       const input = { queue, ids, maxBytes: batchBytes };
-      answers = await this.#calls.ask({ timeoutMs: Infinity }, (options) => unchecked.follow(input, options), [queue]);
+      const follow = (options: CallOptions): Promise<readonly FollowAnswer[]> => unchecked.follow(input, options);
+      // As a call with keys, it does not pass an add that waits for a short prefix delete.
+      answers = await this.#calls.ask({ timeoutMs: Infinity }, follow, queue, { keys: [] });
       awaited.retries = 0;
     } catch (error) {
       if (isWorthRetry(error)) await backOff(this.#connection, awaited.retries++, closed);

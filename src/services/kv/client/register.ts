@@ -15,6 +15,7 @@ import type { SessionId } from "../../../kernel/protocol/session.ts";
 import { printable } from "../../../kernel/util/printable.ts";
 import { isPlainPut, type KvValue, MAX_KEY_LENGTH, MAX_VALUE_BYTES } from "../values.ts";
 import { keepRunning } from "./keep-running.ts";
+import { keysOf } from "./keys-of.ts";
 
 /** The options of `register`. */
 export interface KvRegisterOptions {
@@ -72,7 +73,8 @@ export async function register(
     for (;;) {
       const session = (await core.openSession(openOptions)).id;
       try {
-        const reply = await core.execute("kv", "put", { key, value, ephemeral: true }, { ...putOptions, session });
+        const write = { key, value, ephemeral: true };
+        const reply = await core.execute("kv", "put", write, { ...putOptions, session }, keysOf);
         return { session, version: (reply as { readonly version: number }).version };
       } catch (error) {
         if (!hasCode(error, "SessionExpired")) throw error;
@@ -120,7 +122,7 @@ export async function register(
       if (stale.signal.aborted)
         written = await write({ timeoutMs: FOR_EVER }, { timeoutMs: FOR_EVER }).catch(() => written);
       const { session, version } = written;
-      return core.execute("kv", "compareAndSet", { key, version }, { session, timeoutMs: FOR_EVER });
+      return core.execute("kv", "compareAndSet", { key, version }, { session, timeoutMs: FOR_EVER }, keysOf);
     })
     // The end of the session deletes the key in any case.
     .catch(() => {});

@@ -6,9 +6,7 @@
 import type { ClientService } from "../../../kernel/client/service.ts";
 import { KV_EXAMPLES } from "../../common/kv-examples.ts";
 
-const KEY_COMMANDS = ["put", "delete", "compareAndSet", "transact", "increment"];
-export const PREFIX_COMMANDS: readonly string[] = ["deletePrefix", "forgetFences"];
-export const KV_COMMANDS: readonly string[] = [...KEY_COMMANDS, ...PREFIX_COMMANDS];
+const KV_COMMANDS = ["put", "delete", "compareAndSet", "transact", "increment", "deletePrefix", "forgetFences"];
 
 export const KV_SERVICE: ClientService = {
   name: "kv",

@@ -4,23 +4,36 @@
  */
 import { asOneWrite } from "../../../kernel/client/accepting.ts";
 import { asCommand, commandOf } from "../../../kernel/client/commands.ts";
-import type { CallOptions, ClientCore, LiveOptions, QueryOptions } from "../../../kernel/client/contract.ts";
-import type { StoredQuery } from "../../../kernel/client/store.ts";
+import type {
+  CallOptions,
+  ClientCore,
+  CommandOptions,
+  LiveOptions,
+  QueryOptions,
+} from "../../../kernel/client/contract.ts";
+import { checkCommandOptions } from "../../../kernel/client/options.ts";
+import { type Group, inTurn } from "../../../kernel/client/order.ts";
+import type { Guess } from "../../../kernel/client/session/members.ts";
+import { GUESS, guessOf, type StoredQuery } from "../../../kernel/client/store.ts";
+import { type Turn, writeQueueOf } from "../../../kernel/client/write-queue.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import type { KvDeleted } from "../calls.ts";
 import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
 import { entryBytes, type KvEntry } from "../values.ts";
 import { sendNeverEarly } from "./never-early.ts";
-import { asOneDeletion } from "./prefix-order.ts";
 
 /** The most that `list` without a limit collects. */
 export const MAX_LISTING_BYTES: number = 16 * 1024 * 1024;
+
+/** Two deletions of one kind leave the same keys in any order, so they run side by side. */
+const DELETING_KEYS: Group = {};
+const FORGETTING_FENCES: Group = {};
 
 interface Calls {
   readonly list: ((input: KvList, options?: QueryOptions) => Promise<KvPage>) & {
     readonly live: (input: KvList, options?: LiveOptions) => AsyncGenerator<KvPage, void, undefined>;
   };
-  readonly deletePrefix: (prefix: string, options?: CallOptions) => Promise<KvDeleted>;
+  readonly deletePrefix: (prefix: string, options?: CommandOptions) => Promise<KvDeleted>;
   readonly forgetFences: Calls["deletePrefix"];
   readonly compareAndSet: (input: unknown, options?: CallOptions) => Promise<unknown>;
   readonly transact: Calls["compareAndSet"];
@@ -42,13 +55,28 @@ export function wholeCalls(
       return { ...options, timeoutMs: Math.max(1, Math.ceil(began + options.timeoutMs - now)) };
     };
   };
-  const repeated =
-    (call: Calls["deletePrefix"]): Calls["deletePrefix"] =>
-    (prefix, given) =>
-      asOneWrite(core.writes, given, (options) => {
-        const left = sharing(options);
-        return asOneDeletion(core, (mark) => deleteAll(() => call(prefix, mark(left()))));
+  /** Later writes under the prefix wait until the last batch, which would otherwise delete them. */
+  const repeated = (call: Calls["deletePrefix"], group: Group): Calls["deletePrefix"] => {
+    const run = (prefix: string, given: CommandOptions): Promise<KvDeleted> =>
+      asOneWrite(core.writes, inTurn(given), (marked) => {
+        const left = sharing(marked);
+        const send = (first: CommandOptions, turn: Turn): Promise<KvDeleted> =>
+          deleteAll((step) => {
+            if (step > 0) turn.prolong();
+            return call(prefix, step === 0 ? first : left());
+          });
+        const order = { prefix, group };
+        return writeQueueOf(core).run({ order, options: left()!, bytes: prefix.length, isWrite: true, send });
       });
+    return async (prefix, given = {}) => {
+      // The schema refuses these, before the call takes a place.
+      if (typeof prefix !== "string" || (prefix === "" && group === DELETING_KEYS)) return call(prefix, given);
+      checkCommandOptions(given);
+      const { optimistic, ...others } = given;
+      if (optimistic === undefined) return run(prefix, others);
+      return showing(optimistic, core.stream, (guess) => run(prefix, { ...others, [GUESS]: guess } as CommandOptions));
+    };
+  };
   const writing = (call: Calls["compareAndSet"]): Calls["compareAndSet"] =>
     asCommand(commandOf(call), (input: unknown, options?: CallOptions) => {
       const left = sharing(options);
@@ -66,11 +94,26 @@ export function wholeCalls(
     lacksLimit(input) ? [{ ...input, limit: MAX_PAGE_ENTRIES }, checkWhole] : [input];
   return {
     list: Object.assign(listed, { live, sent }),
-    deletePrefix: repeated(deletePrefix),
-    forgetFences: repeated(forgetFences),
+    deletePrefix: repeated(deletePrefix, DELETING_KEYS),
+    forgetFences: repeated(forgetFences, FORGETTING_FENCES),
     compareAndSet: writing(compareAndSet),
     transact: writing(transact),
   };
+}
+
+/** The patches stand for all the batches, so they get a place in the session only when the last one has ended. */
+function showing(
+  optimistic: NonNullable<CommandOptions["optimistic"]>,
+  stream: ClientCore["stream"],
+  run: (batch: Guess) => Promise<KvDeleted>,
+): Promise<KvDeleted> {
+  const whole = guessOf(optimistic, stream);
+  const batch: Guess = { members: [] };
+  const deleted = run(batch).finally(() => {
+    Object.assign(whole, { place: batch.place });
+    stream.due();
+  });
+  return stream.guess(whole, deleted) as Promise<KvDeleted>;
 }
 
 /** One page if the input has a limit, and otherwise all. */

@@ -111,7 +111,7 @@ export class Claim {
   #taken = 0;
 
   // Only the file that is named assigns each of these.
-  /** claims.ts: the position in `HeldWrites` of the first write after the request. */
+  /** claims.ts: the position in the `WriteQueue` of the first write after the request. */
   firstWrite = 0;
   /** cached-locks.ts: set while the lock is cached. */
   cacheEntry: CacheEntry | undefined = undefined;

@@ -145,7 +145,7 @@ export class Claims implements ClaimOwner {
 
   #ask(session: SessionId, name: string, { mode, lockDelayMs }: CommonOptions, waiter: ClaimWaiter): Claim {
     const claim = new Claim(this, name, mode, session, this.#table.nextXid(), waiter, lockDelayMs);
-    claim.firstWrite = this.#core.writes?.held?.position ?? 0;
+    claim.firstWrite = this.#core.queue?.position ?? 0;
     this.#table.ask(claim);
     return claim;
   }
@@ -194,7 +194,7 @@ export class Claims implements ClaimOwner {
     claim.removeUse(use);
     if (claim.cacheEntry !== undefined) {
       // The next use would begin at once, ahead of the writes that wait. A release follows them.
-      if (this.#core.writes?.held?.has(claim.firstWrite)) this.uncache(claim);
+      if (this.#core.queue?.hasWrites(claim.firstWrite)) this.uncache(claim);
       else this.#cache.freed(claim.cacheEntry);
     } else if (claim.uses.length === 0) {
       const returned = this.#releases.release(claim);

@@ -1,13 +1,12 @@
 /**
  * Sends the lock client's commands in order, a bounded number at a time. A command is retried until it is done or its
  * session ends. Every lock command is idempotent within its session.
- *
- * A release waits for the client's earlier writes. Later commands about its lock wait behind it, and others go on.
  * @module
  */
 
 import { Backoff } from "../../../kernel/client/connection/backoff.ts";
 import type { ClientCore } from "../../../kernel/client/contract.ts";
+import { type Order, type OrderOf, unordered } from "../../../kernel/client/order.ts";
 import { isTransient } from "../../../kernel/client/retry.ts";
 import type { Timer } from "../../../kernel/protocol/environment.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
@@ -33,8 +32,7 @@ interface Command {
   readonly command: LockCommand;
   readonly input: unknown;
   readonly isWanted: () => boolean;
-  /** The end of the writes that it must follow. */
-  readonly written: Promise<void> | undefined;
+  readonly orderOf: OrderOf;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -45,13 +43,10 @@ export class CommandQueue {
   readonly #backoff: Backoff;
   /** The unsent commands, by position. */
   #waiting: Command[] = [];
-  /** The releases that wait for writes, the commands behind them, and the locks of both. */
-  #parked: Command[] = [];
-  readonly #parkedNames: Set<string> = new Set();
-  /** Each `written` that has not resolved yet. */
-  readonly #unwritten: Set<Promise<void> | undefined> = new Set();
   #posted = 0;
   readonly #inFlight: OrderedList<Command> = new OrderedList();
+  /** How many of those have had to wait in the core's `WriteQueue`. They must not keep other locks' commands back. */
+  #deferred = 0;
   #pause: Timer | undefined;
 
   constructor(core: ClientCore, turns: Turns) {
@@ -68,39 +63,30 @@ export class CommandQueue {
     session: SessionId,
     command: LockCommand,
     input: unknown,
-    isWanted: () => boolean = () => true,
-    written?: Promise<void>,
+    isWanted: () => boolean = always,
+    orderOf: OrderOf = inLanesOfLocks,
   ): Promise<unknown> {
     this.#turns.assertOpen();
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ position: this.#posted++, session, command, input, isWanted, written, resolve, reject });
+      this.#waiting.push({ position: this.#posted++, session, command, input, isWanted, orderOf, resolve, reject });
       this.#turns.after(() => this.#send());
     });
   }
 
   /** The next holder must find what this one has written, even if it has not awaited that. */
-  postRelease(session: SessionId, grant: GrantId, firstWrite: number): Promise<unknown> {
-    const written = this.#core.writes?.held?.ended(firstWrite);
-    if (written !== undefined && !this.#unwritten.has(written)) {
-      this.#unwritten.add(written);
-      void written.then(() => {
-        this.#unwritten.delete(written);
-        this.#unpark();
-        this.#send();
-      });
-    }
-    return this.post(session, "release", grant, undefined, written);
+  postRelease(session: SessionId, grant: GrantId, since: number): Promise<unknown> {
+    const orderOf = (): Order => ({ ...inLanesOfLocks("release", grant), followsAll: true, since });
+    return this.post(session, "release", grant, always, orderOf);
   }
 
   /** Returns a function that tests whether any command posted before this call is still unanswered. */
   backlog(): () => boolean {
     const end = this.#posted;
-    return () => [...this.#inFlight, ...this.#parked, ...this.#waiting].some(({ position }) => position < end);
+    return () => [...this.#inFlight, ...this.#waiting].some(({ position }) => position < end);
   }
 
   /** Rejects the unsent commands of a session that has ended. */
   endSession(session: SessionId): void {
-    this.#unpark();
     const over = this.#waiting.filter((post) => post.session === session);
     this.#waiting = this.#waiting.filter((post) => post.session !== session);
     for (const post of over) post.reject(sessionOver(session));
@@ -110,50 +96,37 @@ export class CommandQueue {
   close(): void {
     this.#pause?.cancel();
     this.#pause = undefined;
-    this.#unpark();
     for (const post of this.#waiting.splice(0)) post.reject(sessionOver(post.session));
   }
 
   #send(): void {
-    while (this.#pause === undefined && this.#inFlight.size < MAX_IN_FLIGHT) {
+    while (this.#pause === undefined && this.#inFlight.size - this.#deferred < MAX_IN_FLIGHT) {
       const post = this.#waiting.shift();
       if (post === undefined) return;
       if (!post.isWanted()) continue;
       // The command's claim ended with its session, so the command must not open a new one.
       if (this.#core.session?.id !== post.session) post.reject(sessionOver(post.session));
-      else if (this.#mustPark(post)) this.#park(post);
       else this.#execute(post);
     }
   }
 
-  #mustPark(post: Command): boolean {
-    if (this.#unwritten.size === 0) return false;
-    return this.#unwritten.has(post.written) || namesOf(post).some((name) => this.#parkedNames.has(name));
-  }
-
-  #park(post: Command): void {
-    this.#parked.push(post);
-    for (const name of namesOf(post)) this.#parkedNames.add(name);
-  }
-
-  #unpark(): void {
-    this.#waiting = [...this.#parked, ...this.#waiting].sort((a, b) => a.position - b.position);
-    this.#parked = [];
-    this.#parkedNames.clear();
-  }
-
   #execute(post: Command): void {
     this.#inFlight.add(post);
-    const { session, command, input } = post;
-    this.#core.execute("locks", command, input, { timeoutMs: MAX_TIMEOUT_MS, session }).then(
+    const { session, command, input, orderOf } = post;
+    const options = { timeoutMs: MAX_TIMEOUT_MS, session };
+    const deferred = this.#core.queue?.defer("locks", command, input, options, orderOf);
+    if (deferred !== undefined) this.#deferred++;
+    (deferred ?? this.#core.execute("locks", command, input, options, unordered)).then(
       (reply) => {
         this.#inFlight.remove(post);
+        if (deferred !== undefined) this.#deferred--;
         this.#backoff.reset();
         post.resolve(reply);
         this.#send();
       },
       (error: unknown) => {
         this.#inFlight.remove(post);
+        if (deferred !== undefined) this.#deferred--;
         if (isTransient(error) || (RELEASING_COMMANDS.includes(post.command) && isRefusal(error)))
           this.#sendLater(post);
         else post.reject(error);
@@ -183,9 +156,14 @@ function isRefusal(error: unknown): boolean {
   return error instanceof ViewstampError && (error.code === "Unauthorized" || error.data["url"] !== undefined);
 }
 
-function namesOf({ input }: Command): readonly string[] {
+/** A release may wait for writes. Later commands about its lock then wait behind it, and others go on. */
+function inLanesOfLocks(_command: string, input: unknown): Order {
   const { name, names = [name] } = input as { readonly name: string; readonly names?: readonly string[] };
-  return names;
+  return { lanes: names.map((one) => `lock ${one}`) };
+}
+
+function always(): boolean {
+  return true;
 }
 
 function sessionOver(session: SessionId): ViewstampError {

@@ -8,6 +8,7 @@ import * as v from "valibot";
 import { sleep } from "../../../kernel/client/aborts.ts";
 import type { CallOptions, ClientCore, QueryOptions } from "../../../kernel/client/contract.ts";
 import { checkQueryOptions } from "../../../kernel/client/options.ts";
+import { unordered } from "../../../kernel/client/order.ts";
 import { isTransient } from "../../../kernel/client/retry.ts";
 import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { backoffMs } from "../../../kernel/util/backoff.ts";
@@ -222,7 +223,9 @@ class Survey {
     for (;;) {
       await this.#retryingOverload(() => this.#core.openSession(this.#remainingCallOptions()));
       try {
-        await this.#retryingOverload(() => this.#core.execute("locks", "survey", cached, this.#remainingCallOptions()));
+        await this.#retryingOverload(() =>
+          this.#core.execute("locks", "survey", cached, this.#remainingCallOptions(), unordered),
+        );
         break;
       } catch (error) {
         // A survey is idempotent, so it can be repeated in a new session.

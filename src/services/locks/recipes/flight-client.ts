@@ -6,6 +6,7 @@
 import { offAbort, onAbort, sleep, unlessAborted } from "../../../kernel/client/aborts.ts";
 import { checkedController, peekAborted } from "../../../kernel/client/checked-signal.ts";
 import type { ClientCore } from "../../../kernel/client/contract.ts";
+import { unordered } from "../../../kernel/client/order.ts";
 import { isTransient } from "../../../kernel/client/retry.ts";
 import { encodeValue } from "../../../kernel/protocol/codec/values.ts";
 import { hasCode, MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
@@ -151,7 +152,7 @@ export class FlightClient {
       this.#listeners.set(member.request.xid, resolve);
       // A refusal of a new caller is final, so this command is not repeated.
       this.#core
-        .execute("locks", "joinFlight", { ...member.request, retry }, { session: member.session, signal })
+        .execute("locks", "joinFlight", { ...member.request, retry }, { session: member.session, signal }, unordered)
         .then((reply) => (reply as FlightStatus).status !== "waiting" && resolve(reply as FlightStatus), reject);
     });
     return unlessAborted(unlessAborted(status, member.lost), signal);
@@ -214,9 +215,6 @@ export class FlightClient {
 
   /** Repeats a command until it is done or the session ends, which bounds the attempts during an outage. */
   async #repeat({ request, session }: Membership, command: string, input: object): Promise<unknown> {
-    // Those who wait for the flight must find what its runner has written.
-    const written = this.#core.writes?.held?.ended();
-    if (written !== undefined) await written;
     for (let attempts = 0; this.#core.session?.id === session && !this.#shutdown.closed.aborted; attempts++) {
       try {
         return await this.#core.execute("locks", command, { ...request, ...input }, { session });

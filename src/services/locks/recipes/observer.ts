@@ -6,6 +6,7 @@
 import * as v from "valibot";
 import { firstOf, type LinkedSignal, sleep } from "../../../kernel/client/aborts.ts";
 import type { ClientCore } from "../../../kernel/client/contract.ts";
+import { unordered } from "../../../kernel/client/order.ts";
 import { hasCode, type ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { checkNumber, MAX_TIMEOUT_MS, refuseUnknown } from "../../../kernel/protocol/option-checks.ts";
 import { isDenied } from "../client/errors.ts";
@@ -153,7 +154,7 @@ class Observer {
     if (environment.now() < this.#nextSurveyAt)
       await sleep(environment, this.#nextSurveyAt - environment.now(), signal);
     await this.#core.openSession({ signal });
-    await this.#core.execute("locks", "survey", [{ name: this.#name, session, xid }], { signal });
+    await this.#core.execute("locks", "survey", [{ name: this.#name, session, xid }], { signal }, unordered);
     this.#nextSurveyAt = environment.now() + SURVEY_GAP_MS;
     this.#asked = { grant, until: this.#core.environment.now() + ANSWER_MS };
   }

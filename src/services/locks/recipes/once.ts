@@ -4,6 +4,7 @@
  */
 
 import type { ClientCore } from "../../../kernel/client/contract.ts";
+import { unordered } from "../../../kernel/client/order.ts";
 import { SuspendAwareClock, Trust } from "../../../kernel/client/session/trust.ts";
 import { hasCode, MachineError, ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { checkNumber, refuseUnknown } from "../../../kernel/protocol/option-checks.ts";
@@ -86,7 +87,7 @@ async function claimed(
     const { driftPercent } = await core.openSession(options);
     trust ??= new Trust(clock, claim.ttlMs, clock.earliest(), driftPercent);
     try {
-      return (await core.execute("locks", "once", claim, options)) === true ? trust : undefined;
+      return (await core.execute("locks", "once", claim, options, unordered)) === true ? trust : undefined;
     } catch (error) {
       if (error instanceof MachineError && error.code === "TooManyClaims") {
         const { limit } = error.data as { readonly limit: number };

@@ -163,9 +163,6 @@ export class JournalLink {
       let records = batch.map(({ record }) => record);
       let large: LargeRecords | undefined;
       command = batch[0]?.command;
-      // A child must find what its parent has written.
-      const written = this.#attempt.owner.connection.core.writes?.held?.ended();
-      if (written !== undefined && records.some(({ job }) => job !== undefined)) await written;
       try {
         if (records.some(isLargeRecord))
           records = await (large = new LargeRecords(this.#attempt)).stage(
