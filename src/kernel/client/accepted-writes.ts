@@ -1,5 +1,6 @@
 /**
- * Counts the application's writes from their call to their outcome, wherever they wait, so that `close` can send them.
+ * Counts the writes that an application has started and that have no outcome yet, wherever in the client they wait.
+ * `close` uses the count to let them finish before it disconnects.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";

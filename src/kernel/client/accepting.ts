@@ -1,5 +1,7 @@
 /**
- * How a write that waits above the core, or takes several calls, tells `close` about itself.
+ * Lets a service tell a client's `close` about a write that is not in the client's own queue, because it waits
+ * elsewhere or takes several calls. Such an *accepted* write is counted, and its calls still pass while the client
+ * closes.
  * @module
  */
 

@@ -1,5 +1,7 @@
 /**
- * Reads the facts of a build from its machines' definitions.
+ * Summarises what a node's code, its *build*, can do: which machine versions it supports, and which features they need.
+ * Nodes compare these facts in the handshake and before an upgrade. They come from the machines' definitions alone, so
+ * they never change while the node runs.
  * @module
  */
 import type { MachineBuild } from "../protocol/machine.ts";
