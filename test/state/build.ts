@@ -3,7 +3,7 @@ import { copyFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
-import { hasKernel, inLayoutOf } from "../compat/layout.ts";
+import { inLayoutOf } from "../compat/layout.ts";
 import { bundleFolder, FOR_NODE } from "../harness/program.ts";
 import { root } from "../runtimes.ts";
 import { SMALL_LIMITS } from "./small-limits.ts";
@@ -55,10 +55,6 @@ export async function buildOf(folder = root, edit = (text: string) => text, limi
   });
   const smallFile = join(outfile, "../small.mjs");
   copyFileSync(outfile, smallFile);
-  const load = async (file: string) => ({
-    file,
-    hasOpaqueTicks: hasKernel(folder),
-    ...(await import(pathToFileURL(file).href)),
-  });
+  const load = async (file: string) => ({ file, ...(await import(pathToFileURL(file).href)) });
   return { ...(await load(outfile)), small: await load(smallFile), lowered };
 }

@@ -32,10 +32,9 @@ function partsOf(body: Uint8Array): Loose[] {
   }
 }
 
-/** Up to 0.15.0, each tick about the quota has a kind of its own. */
-function tickOf(build: Loose, fields: object | undefined) {
+function tickOf(fields: object | undefined) {
   const kind = tickKindOf(fields);
-  const isOpaque = build.hasOpaqueTicks !== false && ["drop", "shortage", "running"].includes(kind);
+  const isOpaque = ["drop", "shortage", "running"].includes(kind);
   return isOpaque ? { kind: "quota", body: fields } : { kind, ...fields };
 }
 
@@ -155,7 +154,7 @@ export class Replica {
       case "close":
         return { notices: machine.endSession(session, kind === "expire", context) };
       case "tick":
-        return { notices: machine.tick(context, tickOf(this.build, room)) };
+        return { notices: machine.tick(context, tickOf(room)) };
       case "snapshot":
         return { result: this.snapshot() };
       case "restart":
