@@ -1,7 +1,7 @@
 // The law: whatever the tables and the keys of a backup hold, its export reads back equal.
 import { deepStrictEqual } from "node:assert";
 import { randomUUID } from "node:crypto";
-import { mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, renameSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -204,6 +204,18 @@ test("a failure or an interruption leaves no file", async () => {
   });
   assert.is(await interrupted.catch(String), "Error: interrupted");
   assert.equal(readdirSync(directory), []);
+});
+
+test("an export removes what a killed one to the same file has left, and nothing else", async () => {
+  const directory = emptyFolder();
+  const file = join(directory, "out.db");
+  const signal = new AbortController().signal;
+  const [leftover] = await writeDatabase(file, signal, async () => readdirSync(directory));
+  renameSync(file, join(directory, leftover));
+  const others = [`my-${leftover}`, `${leftover}.old`, leftover.replace(".", "-"), "out.db-1.tmp", "out.db.tmp"];
+  for (const name of others) writeFileSync(join(directory, name), "mine");
+  await writeDatabase(file, signal, async () => {});
+  assert.equal(readdirSync(directory).sort(), [...others, "out.db"].sort());
 });
 
 test.after(cleanUp);

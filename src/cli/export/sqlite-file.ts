@@ -2,8 +2,8 @@
  * A new SQLite file, which has its name only once it is complete and durable.
  * @module
  */
-import { type FileHandle, lstat, open, rename, rm } from "node:fs/promises";
-import { dirname, join, resolve, sep } from "node:path";
+import { type FileHandle, lstat, open, readdir, rename, rm } from "node:fs/promises";
+import { basename, dirname, join, resolve, sep } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { asStorageError, codeIn } from "../../kernel/storage/errors.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
@@ -31,6 +31,14 @@ function taken(path: string): UsageError {
   return new UsageError(`${path} already exists; choose another name`);
 }
 
+/** Removes the temporary files of killed exports to this file. Of two that run at once, only one could succeed. */
+async function discardLeftovers(file: string): Promise<void> {
+  const leftover = new RegExp(`^${RegExp.escape(basename(file))}-[0-9a-f]{16}${RegExp.escape(temporaryName(""))}$`);
+  // The export needs no right to list the directory, or to remove another user's file.
+  for (const name of await readdir(dirname(file)).catch(() => []))
+    if (leftover.test(name)) await rm(join(dirname(file), name)).catch(() => {});
+}
+
 /** `fill` calls `pause` between short pieces of work. That rejects once the signal is aborted or the disk is nearly full. */
 export async function writeDatabase<Result>(
   file: string,
@@ -40,7 +48,7 @@ export async function writeDatabase<Result>(
   const { DatabaseSync } = process.getBuiltinModule("node:sqlite");
   const directory = dirname(resolve(file));
   const disk = fileDisk(directory);
-  const temporary = join(directory, temporaryName(`export-${systemEnvironment.randomId()}`));
+  const temporary = join(directory, temporaryName(`${basename(file)}-${systemEnvironment.randomId()}`));
   const made: string[] = [];
   const create = async (path: string): Promise<FileHandle> => {
     const handle = await open(path, "wx", MODE);
@@ -68,6 +76,7 @@ export async function writeDatabase<Result>(
     return result;
   };
   try {
+    await discardLeftovers(file);
     const result = await write();
     signal.throwIfAborted();
     // A rename would replace a file that has appeared meanwhile, so the name is claimed first.
