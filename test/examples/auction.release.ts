@@ -121,6 +121,9 @@ test("on a phone, a double click counts once, each refusal is a sentence beside 
   for (let lot = 0; lot < 21; lot++) await ada.sell(`cup ${lot}.`, 3600);
   await ada.page.getByRole("button", { name: "Sell", disabled: false }).waitFor();
   for (const { page, lot } of [ada, bob]) {
+    // A page that was open meanwhile keeps every lot, and a new one begins with the newest.
+    await Promise.all([lot(long).waitFor(), lot("cup 20.").waitFor()]);
+    await page.reload();
     await page.getByRole("button", { name: "Show more" }).click();
     await Promise.all([lot(long).waitFor(), lot("cup 20.").waitFor()]);
     assert.is(await page.getByRole("listitem").count(), 22);

@@ -1,5 +1,6 @@
 // The law of paged stores: whenever a page looks, a live one shows the beginning of its list, each entry once and in
 // order, at the position and with the patches of the client's other stores. `hasMore` says whether the list goes on.
+// An entry that it has shown stays while the list has it, unless the list has been longer than ten pages.
 // PAGE_SEEDS sets the number of simulated clusters, PAGE_ROUNDS the length of each run, and VIEWSTAMP_SEED the first seed.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
@@ -43,6 +44,29 @@ const DEPLOYS = [
   (rows, range) => rows.by(byRank, [], range),
 ];
 
+function* whileBelow(entries, limit: number, count: (id: number, at: number) => number) {
+  let at = 0;
+  for (const [id] of entries) {
+    if (count(id, at++) >= limit) return;
+    yield id;
+  }
+}
+const ids = (entries) => entries.map(([id]) => id);
+
+/** What a query may do to its scan, and whether each entry's fate depends on that entry alone. */
+const ADAPTED = {
+  filter: [(entries) => ids(entries).filter((id) => id % 5 === 0), true],
+  none: [(entries) => ids(entries).filter(() => false), true],
+  flatMap: [(entries) => entries.flatMap(([id]) => (id % 2 === 0 ? [id] : [])), true],
+  bound: [(entries) => whileBelow(entries, 7, (id) => id), true],
+  generous: [(entries) => ids(entries).take(1000), true],
+  take: [(entries) => ids(entries).take(3), false],
+  filteredTake: [(entries) => ids(entries.filter(([id]) => id % 3 === 0).take(3)), false],
+  drop: [(entries) => ids(entries).drop(1), false],
+  counted: [(entries) => ids(entries).filter((_id, at) => at < 3), false],
+  budget: [(entries) => whileBelow(entries, 3, (_id, at) => at), false],
+} as const;
+
 const shelf = defineMachine({
   name: "shelf",
   version: 1,
@@ -80,6 +104,11 @@ const shelf = defineMachine({
         pageOf(page, (range) => DEPLOYS[members.size - 1](rows, range).map(([id]) => id)),
       { allow: "anyone" },
     ),
+    adapted: query(
+      v.any(),
+      ({ rows }, { name, page }) => pageOf(page, (range) => ADAPTED[name][0](rows.between(0, 99, range))),
+      { allow: "anyone" },
+    ),
     unranged: query(v.any(), ({ rows }, { page }) => pageOf(page, () => rows.values()), { allow: "anyone" }),
     sorted: query(v.any(), ({ rows }, { page }) => pageOf(page, (range) => [...rows.by(byRank, [], range)].sort()), {
       allow: "anyone",
@@ -89,7 +118,7 @@ const shelf = defineMachine({
 
 const listOf = (client, name: string, pageSize: number) =>
   pagedStore(client.list, { name }, { subject: "ada", pageSize });
-const newNotes = () => ({ pages: new Map(), faults: [], looks: 0, long: 0, patched: 0 });
+const newNotes = () => ({ pages: new Map(), faults: [], looks: 0, long: 0, patched: 0, kept: 0 });
 
 class Page {
   readonly views;
@@ -101,7 +130,7 @@ class Page {
     this.#all = client.all.store();
     this.views = Object.keys(LISTS).map((name) => {
       const size = random.integer(1, 4);
-      return { name, size, store: listOf(client, name, size), last: [] };
+      return { name, size, store: listOf(client, name, size), last: [], live: [], longest: 0 };
     });
     this.#all.subscribe(() => this.look());
   }
@@ -117,12 +146,21 @@ class Page {
       if (view.name !== "tagged" && value?.some((row) => (old.get(JSON.stringify(row)) ?? row) !== row))
         fault("a row has lost its identity");
       view.last = value ?? [];
+      const wanted = LISTS[view.name][1](all.value ?? []);
+      view.longest = Math.max(view.longest, wanted.length);
       if (!isLive || !all.isLive) continue;
-      const wanted = LISTS[view.name][1](all.value);
       if (JSON.stringify(value) !== JSON.stringify(wanted.slice(0, value.length)))
         fault(`shows ${JSON.stringify(value)} of ${JSON.stringify(wanted)}`);
       if (hasMore !== value.length < wanted.length) fault(`hasMore is ${hasMore}`);
       if (hasMore && value.length < view.size) fault("has less than a page");
+      const places = new Set(view.live.map(({ id, rank }) => `${id} ${rank}`));
+      const hidden = wanted.slice(value.length).filter(({ id, rank }) => places.has(`${id} ${rank}`));
+      // A row of "tagged" has several entries.
+      const gone = hidden.find(({ id }) => !value.some((row) => row.id === id));
+      const mustKeep = view.longest <= 10 * view.size;
+      if (gone !== undefined && mustKeep) fault(`has lost the row ${gone.id}`);
+      if (mustKeep && hasMore) this.#notes.kept++;
+      view.live = value;
       this.#notes.looks++;
       if (value.length > 3 * view.size) this.#notes.long++;
     }
@@ -186,7 +224,7 @@ async function workload({ client, number, round, random, sleep, notes }) {
 const checkNotes = ({ faults }) => assert.equal(faults.slice(0, 3), []);
 
 test("the law holds in simulated clusters, through reconnects, failovers and other clients' writes", async () => {
-  const tally = { looks: 0, long: 0, patched: 0 };
+  const tally = { looks: 0, long: 0, patched: 0, kept: 0 };
   const { ok, text } = await simulate({
     machine: shelf,
     firstSeed: SEED,
@@ -201,7 +239,7 @@ test("the law holds in simulated clusters, through reconnects, failovers and oth
     },
   });
   assert.ok(ok, text);
-  assert.ok(tally.long > 0 && tally.patched > 0, JSON.stringify(tally));
+  assert.ok(tally.long > 0 && tally.patched > 0 && tally.kept > 0, JSON.stringify(tally));
   if (process.env["PAGE_SEEDS"]) console.log(tally);
 });
 
@@ -279,6 +317,70 @@ virtualTest("a feed that grows at the top stays live, and follows few pages howe
   leave();
   assert.is(followed, 0);
 });
+
+virtualTest("a row that was shown stays when rows are added, also before the first page has a fixed end", async () => {
+  for (const count of [3, 9]) {
+    await using app = await filled(count);
+    const client = app.machines.shelf;
+    const store = listOf(client, "ranked", 3);
+    const shown = new Set();
+    store.subscribe(({ value }) => {
+      if (value === undefined) return;
+      if (shown.size === 0) void client.write([[50, -1]]);
+      shown.add(value.map(({ id }) => id).join());
+    });
+    await settled(store);
+    await client.write([[51, 20]]);
+    await settled(store);
+    assert.equal([...shown], ["0,1,2", "50,0,1,2", ...(count === 3 ? ["50,0,1,2,51"] : [])]);
+    assert.is(store.getSnapshot().hasMore, count > 3);
+  }
+});
+
+virtualTest("a row stays that was shown because its list shrank while loadMore was under way", async () => {
+  await using app = await filled(9);
+  const store = listOf(app.machines.shelf, "ranked", 3);
+  const shown = [];
+  store.subscribe(({ value = [] }) => shown.push(value.at(-1)?.id ?? 0));
+  await settled(store);
+  const written = app.machines.shelf.write([0, 3].map((id) => [id, null]));
+  store.loadMore();
+  await written.then(() => settled(store));
+  assert.equal(shown, shown.toSorted());
+  assert.ok(shown.at(-1) >= 5);
+});
+
+virtualTest("a store grows by about ten pages on its own, and leaves the rest to loadMore", async () => {
+  await using app = await filled(0);
+  const store = listOf(app.machines.shelf, "ranked", 2);
+  store.subscribe(() => {});
+  await settled(store);
+  await app.machines.shelf.write(Array.from({ length: 200 }, (_, id) => [id, id]));
+  for (let turn = 0; turn < 6; turn++) await settled(store);
+  const { value, isLive, hasMore } = store.getSnapshot();
+  assert.equal([value.length, isLive, hasMore], [22, true, true]);
+  store.loadMore();
+  await settled(store);
+  assert.is(store.getSnapshot().value.length, 24);
+});
+
+virtualTest(
+  "a scan that takes, drops or counts its entries is refused, and any other gives its whole list",
+  async () => {
+    await using app = await filled(20);
+    for (const [name, [adapt, isSound]] of Object.entries(ADAPTED))
+      for (const pageSize of [3, 5]) {
+        const store = pagedStore(app.machines.shelf.adapted, { name }, { pageSize });
+        const leave = store.subscribe(() => {});
+        for (let turn = 0; turn < 25 && !store.getSnapshot().error; turn++) await store.sync().then(store.loadMore);
+        const { value, error } = store.getSnapshot();
+        const entries = Array.from({ length: 20 }, (_, id) => [id]);
+        if (isSound) assert.equal([value, error], [[...adapt(entries.values())], undefined], name);
+        else assert.match(String(error), "pageOf needs a scan", name);
+        leave();
+      }
+  },
+);
 
 virtualTest("a patch finds a row of the view by its identity, also after loadMore", async () => {
   await using app = await filled(6);

@@ -1,7 +1,8 @@
 /**
  * Provides `pagedStore`, which shows the beginning of a long list in a UI, updates it live, and loads more on request.
- * Each page is a live query of its own, and all but the last have fixed bounds. All pages show the same position of the
- * log, so together they contain every entry exactly once.
+ * Each page is a live query of its own. The pages in `value` have fixed bounds, so a new entry pushes out no other.
+ * Unless they reach the end of the list, a hidden page with an open end follows, which tells whether there is more. All
+ * pages show the same position of the log, so together they contain every entry exactly once.
  * @module
  */
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
@@ -49,6 +50,9 @@ const INITIAL: PagedSnapshot<never> = /* @__PURE__ */ Object.freeze({
   hasMore: false,
 });
 
+/** How many pages a list may gain beyond those that were asked for. Further entries move behind `loadMore`. */
+const MAX_GAINED_PAGES = 10;
+
 /** By each list's anchor, which is the same store for equal arguments. */
 const lists: WeakMap<object, PagedStore<unknown>> = /* @__PURE__ */ new WeakMap();
 
@@ -90,6 +94,10 @@ interface Part extends Range {
   readonly store: PageStore;
   /** What the store had before this part followed it, which may be of any age. */
   readonly before: StoreSnapshot<unknown>;
+  /** Set once an open page is in `value`, because the other pages hold too little or it ends the list. */
+  isInValue?: true;
+  /** The end of the fixed page that replaces an open one. Once chosen, it stays. */
+  end?: unknown;
 }
 
 class List {
@@ -108,8 +116,10 @@ class List {
   /** Replaces `#shown` once all its parts have results. */
   #coming: readonly Part[] | undefined;
   #more: "unwanted" | "wanted" | "coming" = "unwanted";
+  /** The length of the list when the last page was asked for. */
+  #askedAt = 0;
   /** The last list without a gap, and the snapshots from which `#snapshot` was made. */
-  #whole: Page<unknown> | undefined;
+  #whole: { readonly items: unknown[]; readonly hasMore: boolean } | undefined;
   #sources: readonly StoreSnapshot<unknown>[] = [];
   #snapshot: PagedSnapshot<unknown> = INITIAL;
   #published: PagedSnapshot<unknown> = INITIAL;
@@ -147,14 +157,25 @@ class List {
     this.#sources = sources;
     const [anchor, ...pages] = sources.map(({ value }) => value);
     const patches = (anchor?.items ?? []) as Patch[];
-    const isCut = pages.some((page) => page?.isCut);
+    let isCut = pages.some((page) => page?.isCut);
     const old = this.#snapshot;
     if (anchor === undefined || pages.includes(undefined)) this.#whole = undefined;
     else if (!isCut) {
-      // A patch may look for a row that the view has by its identity, whichever page has it by now.
-      const known = patches.length === 0 ? old.value : this.#whole?.items;
+      const last = this.#shown.at(-1)!;
+      const open = last.through === undefined ? pages.pop() : undefined;
       const items = pages.flatMap((page) => page!.items);
-      this.#whole = { items: withPartsOf(known, items) as unknown[], next: pages.at(-1)!.next };
+      const end = open?.next ?? null;
+      if (open && (last.isInValue || items.length < this.#size || open.items.length === 0)) {
+        last.isInValue = true;
+        if (last.end === undefined) last.end = end;
+        items.push(...open.items);
+        // If its end has moved, it lacks an entry that was shown, or has one that its replacement will lack.
+        isCut = encodeValue(end).join() !== encodeValue(last.end).join();
+      }
+      // A patch may look for a row that the view has by its identity, whichever page holds it by now.
+      const known = patches.length === 0 ? old.value : this.#whole?.items;
+      const hasMore = open !== undefined && (!last.isInValue || end !== null);
+      if (!isCut) this.#whole = { items: withPartsOf(known, items) as unknown[], hasMore };
     }
     let patched: unknown = this.#whole?.items;
     if (patched !== undefined && patches.length > 0)
@@ -163,7 +184,7 @@ class List {
       value: withPartsOf(old.value, patched) as unknown[] | undefined,
       error: sources.find(({ error }) => error !== undefined)?.error,
       isLive: !isCut && sources.every(({ isLive }) => isLive),
-      hasMore: this.#whole?.next !== undefined,
+      hasMore: this.#whole?.hasMore === true,
     };
     const isSame = Object.entries(snapshot).every(([name, value]) => value === Reflect.get(old, name));
     return isSame ? old : (this.#snapshot = Object.freeze(snapshot));
@@ -198,6 +219,8 @@ class List {
       [this.#shown, this.#coming] = [this.#coming, undefined];
       if (this.#more === "coming") this.#more = "unwanted";
     }
+    // This decides whether the open page is shown.
+    this.#read();
     this.#coming ??= this.#betterParts();
     this.#follow();
     if (this.#published !== this.#read()) this.#listeners.call((this.#published = this.#snapshot));
@@ -211,7 +234,7 @@ class List {
     return isLive ? snapshot.error !== undefined : snapshot.value !== undefined && snapshot !== part.before;
   }
 
-  /** Splits the pages that have grown, joins those that have shrunk, and adds one that is wanted. */
+  /** Splits the pages that have grown, joins those that have shrunk, and fixes the end of an open page to show. */
   #betterParts(): Part[] | undefined {
     // A deploy has changed the list's order, so it begins again.
     const isOutdated = ({ store }: Part): boolean => Object(store.getSnapshot().error).code === INVALID_PAGE;
@@ -219,26 +242,41 @@ class List {
     const parts: Part[] = [];
     /** The length of the last part, if the next may join it. */
     let joinable = Infinity;
+    let count = 0;
     for (const part of this.#shown) {
       const { value } = part.store.getSnapshot();
       if (value === undefined) return undefined;
       const { items, next } = value;
       const { after, through } = part;
-      const isLast = through === undefined;
       const length = joinable + items.length;
       joinable = Infinity;
-      if (next !== undefined && (!isLast || this.#more === "wanted"))
+      if (through === undefined) parts.push(...this.#fixed(part, next ?? null, count));
+      else if (items.length > 0 && count >= this.#askedAt + (1 + MAX_GAINED_PAGES) * this.#size)
+        return [...parts, this.#part({ after })];
+      else if (next !== undefined)
         parts.push(this.#part({ after, through: next }), this.#part({ after: next, through }));
-      else if (!isLast && length <= this.#size) {
+      else if (length <= this.#size) {
         parts.push(this.#part({ after: parts.pop()!.after, through }));
         joinable = length;
       } else {
         parts.push(part);
         joinable = items.length;
       }
-      if (isLast && this.#more === "wanted") this.#more = next === undefined ? "unwanted" : "coming";
+      count += items.length;
     }
+    if (parts.at(-1)!.through === null && this.#more === "wanted") this.#more = "unwanted";
     return parts.every((part, at) => part === this.#shown[at]) ? undefined : parts;
+  }
+
+  /** What replaces the open page, which ends at `end` and follows `count` entries. */
+  #fixed(open: Part, end: unknown, count: number): Part[] {
+    if (!open.isInValue) {
+      if (this.#more !== "wanted") return [open];
+      [this.#more, this.#askedAt, open.end] = ["coming", count, end];
+    }
+    const through = open.end;
+    const fixed = this.#part({ after: open.after, through });
+    return through === null ? [fixed] : [fixed, this.#part({ after: through })];
   }
 
   /** Follows exactly the stores that the list needs while it has a listener. */

@@ -13,7 +13,10 @@ export const INVALID_PAGE = "InvalidPage";
 export interface PageRequest {
   readonly size?: number;
   readonly after?: unknown;
-  /** A page with this end has all entries up to it, whatever its `size`, so that the page after it keeps its start. */
+  /**
+   * A page with this end has all entries up to it, whatever its `size`, so that the page after it keeps its start.
+   * `null` is the end of the list.
+   */
   readonly through?: unknown;
 }
 

@@ -17,7 +17,7 @@ type Cursor = readonly [position: unknown, isReversed: boolean];
 /**
  * Gives one page of a list, which a client reads with `pagedStore`. `page` is that field of the query's input, and its
  * schema accepts anything. `scan` passes `range` as the options of `by`, `prefix` or `between`, and may `map` and
- * `filter` the entries.
+ * `filter` the entries. Each page runs it anew, so it must not `take`, `drop` or count them.
  *
  * A caller without a store passes `page: { size }`, and then `{ size, after }` with the `next` of each result. That
  * cursor shows the last entry's key and indexed values.
@@ -30,6 +30,7 @@ type Cursor = readonly [position: unknown, isReversed: boolean];
  * ```
  *
  * @throws {MachineError} `InvalidPage` if `page` is no such request, or the list's order has changed since its cursor
+ * @throws {TypeError} if the pages of this scan would lose entries
  */
 export function pageOf<Item>(
   page: unknown,
@@ -40,25 +41,27 @@ export function pageOf<Item>(
     throw new MachineError(INVALID_PAGE, `page must be an object, with a size of at most ${MAX_PAGE_SIZE}`);
   const items: Item[] = [];
   if (size === 0) return { items };
-  const cursors = [after, through].filter((cursor) => cursor !== undefined);
+  const cursors = [after, through ?? undefined].filter((cursor) => cursor !== undefined);
   if (!cursors.every(Array.isArray)) throw foreignCursor();
+  const rangeOf = (from: unknown, to: unknown): object => ({ after: Object(from)[0], through: Object(to)[0] });
+  /** The cursors of the items, and of the item after them. */
+  const found: Cursor[] = [];
+  /** The first and the last entry that the scan has read since the last item. */
+  let following: Cursor | undefined;
   let reached: Cursor | undefined;
-  let next: Cursor | undefined;
   let hasBegun = false;
   const onEntry = (position: unknown, isReversed: boolean): void => {
     if (cursors.some((cursor) => cursor[1] !== isReversed)) throw foreignCursor();
     hasBegun = true;
     reached = [position, isReversed];
+    following ??= reached;
   };
-  const [from, to] = [after, through].map((cursor) => (cursor as Cursor | undefined)?.[0]);
   try {
-    for (const item of scan({ after: from, through: to, [ON_ENTRY]: onEntry } as object)) {
-      if (reached === undefined)
-        throw new TypeError("pageOf needs a scan that gets its range as options, changed only by map and filter");
-      if (through === undefined && items.length === size) return { items, next };
-      if (items.length === CUT_FACTOR * size) return { items, next, isCut: true };
-      if (items.push(item) === size) next = reached;
-      reached = undefined;
+    for (const item of scan({ ...rangeOf(after, through), [ON_ENTRY]: onEntry } as object)) {
+      if (reached === undefined) throw unusableScan();
+      if (found.push(reached) > (through === undefined ? size : CUT_FACTOR * size)) break;
+      items.push(item);
+      following = reached = undefined;
     }
   } catch (error) {
     if (hasBegun || cursors.length === 0 || !(error instanceof TypeError)) throw error;
@@ -66,7 +69,19 @@ export function pageOf<Item>(
     pageOf({ size: 1 }, scan);
     throw foreignCursor();
   }
-  return items.length > SPLIT_FACTOR * size ? { items, next } : { items };
+  const goesOn = found.length > items.length;
+  const next = goesOn || items.length > SPLIT_FACTOR * size ? found[size - 1] : undefined;
+  // A scan that begins at a cursor must agree with this one. One that counts its entries, as `take` does, disagrees.
+  const hasItem = (from: unknown, to: unknown): boolean => Iterator.from(scan(rangeOf(from, to))).some(() => true);
+  if (next !== undefined && !hasItem(next, found[size])) throw unusableScan();
+  if (!goesOn && items.length > 0 && hasItem(found.at(-1), following ?? through)) throw unusableScan();
+  return next === undefined ? { items } : { items, next, ...(goesOn && through !== undefined && { isCut: true }) };
+}
+
+function unusableScan(): TypeError {
+  return new TypeError(
+    "pageOf needs a scan that gets its range as options, changed only by a map and a filter that judge each entry alone; pageSize replaces take",
+  );
 }
 
 function foreignCursor(): MachineError {
