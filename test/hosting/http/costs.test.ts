@@ -11,6 +11,7 @@ import { systemEnvironment as environment } from "../../../src/kernel/time/envir
 import { withSystem } from "../../../src/services/assembly/machines.ts";
 import { kv } from "../../../src/services/kv/machine.ts";
 import { webSocket } from "../../../transports/websocket.ts";
+import { viewstampWith } from "../../cli/support.ts";
 import { onPacedClock } from "../../harness/paced-clock.ts";
 import { PATIENT_CLIENT, PATIENT_NODE } from "../../harness/patient.ts";
 import { fc } from "../../harness/properties.ts";
@@ -36,7 +37,7 @@ async function costsOf(cluster: Cluster, name: string) {
   return [...commands, ...queries].find((one) => one.name === name) as (typeof queries)[number];
 }
 
-test("generated calls over a connection and over HTTP are each counted once", async () => {
+test("generated calls over a connection, over HTTP and from the CLI are each counted once", async () => {
   const secret = generateSecret();
   const cluster = await Cluster.ready(["a", "b", "c"], { ...NODES, secret });
   const rights = { server: "admin", ada: "tracker:write:*", bob: "tracker:write:*", outsider: "kv:read:*" };
@@ -46,6 +47,8 @@ test("generated calls over a connection and over HTTP are each counted once", as
     const options = { cluster: cluster.urls, credential, transport: webSocket(), environment, machines: [] };
     callers[subject] = {
       core: closedAfterwards(startCore({ ...PATIENT_CLIENT, ...options })),
+      cli: (...args: string[]) =>
+        viewstampWith({ VIEWSTAMP_CLUSTER: cluster.urls.join(), VIEWSTAMP_CREDENTIAL: credential }, "call", ...args),
       api: (id: string) => new Api(cluster.addresses[id], credential),
     };
   }
@@ -58,10 +61,10 @@ test("generated calls over a connection and over HTTP are each counted once", as
     { name: "secret", input: undefined, fails: (subject: string) => subject !== "ada" },
   ];
   const tally = Object.fromEntries(calls.map(({ name }) => [name, { runs: 0, refusals: 0, denials: 0 }]));
-  const ways = fc.constantFrom("connection", "a", "b", "c");
+  const ways = fc.constantFrom("connection", "CLI", "a", "b", "c");
   const steps = fc.tuple(fc.constantFrom(...calls), fc.constantFrom(...Object.keys(rights)), ways, fc.boolean());
   for (const [at, [{ name, input, fails }, subject, way, hasKey]] of (await fc.sample(steps, 150)).entries()) {
-    const { core, api } = callers[subject];
+    const { core, api, cli } = callers[subject];
     const isCommand = name in tracker.commands;
     const headers = hasKey && isCommand ? { "Idempotency-Key": `${at}` } : {};
     const isOk =
@@ -70,8 +73,10 @@ test("generated calls over a connection and over HTTP are each counted once", as
             () => true,
             () => false,
           )
-        : (await api(way).send(`POST /v1/machines/tracker/${name}`, { body: JSON.stringify(input), headers })).status <
-          300;
+        : way === "CLI"
+          ? (await cli(`tracker.${name}`, ...(input === undefined ? [] : [JSON.stringify(input)]))).code === 0
+          : (await api(way).send(`POST /v1/machines/tracker/${name}`, { body: JSON.stringify(input), headers }))
+              .status < 300;
     const isDenied = subject === "outsider" || (name === "fill" && subject !== "server");
     assert.is(isOk, !isDenied && !fails(subject), `${name} by ${subject} over ${way}`);
     tally[name][isDenied ? "denials" : "runs"]++;
