@@ -339,7 +339,26 @@ export interface Clock extends Omit<AskClock, "type"> {
   readonly wallNow: number;
 }
 
+/** The primary asks a member with an edited definition whether its schema reads a field that the primary's ignores. */
+export interface AskInput {
+  readonly type: "askInput";
+  readonly vid: number;
+  /** Names the call in the answer. */
+  readonly key: string;
+  readonly kind: "command" | "query";
+  readonly body: Uint8Array;
+  /** The digests of those fields' paths. */
+  readonly ignored: readonly number[];
+}
+
+export interface InputRead extends Pick<AskInput, "vid" | "key"> {
+  readonly type: "inputRead";
+  readonly readsMore: boolean;
+}
+
 export type PeerMessage =
+  | AskInput
+  | InputRead
   | AskClock
   | Clock
   | Prepare

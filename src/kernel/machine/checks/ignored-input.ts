@@ -12,23 +12,28 @@ import { parseInput } from "./input.ts";
 /** Testing one field costs a parse of the whole input. */
 const MAX_TRIED_FIELDS = 32;
 
-/**
- * The input without the fields on which the schema's output does not depend; the input itself if it has none. Only the
- * output is compared, so this works for every library, and for a schema that renames fields.
- */
+/** The input without its `ignoredFields`; the input itself if it has none. */
 export function withoutIgnored(schema: Schema, input: unknown): unknown {
+  return ignoredFields(schema, input).reduce((rest, path) => without(rest, "", path), input);
+}
+
+/**
+ * The paths of the fields on which the schema's output does not depend. Only the output is compared, so this works for
+ * every library, and for a schema that renames fields.
+ */
+export function ignoredFields(schema: Schema, input: unknown): string[] {
   const output = outputOf(schema, input);
   const kept = new Set(unlessThrown(() => pathsIn(output?.value, "")));
   const absent = new Set(unlessThrown(() => pathsIn(input, ""))).difference(kept);
-  if (output === undefined || absent.size === 0) return input;
-  const wanted = textOf(output);
-  return absent
-    .values()
-    .take(MAX_TRIED_FIELDS)
-    .reduce((rest: unknown, path) => {
-      const less = without(rest, "", path);
-      return wanted !== undefined && textOf(outputOf(schema, less)) === wanted ? less : rest;
-    }, input);
+  const wanted = absent.size === 0 ? undefined : textOf(output);
+  if (wanted === undefined) return [];
+  let rest = input;
+  return [...absent].slice(0, MAX_TRIED_FIELDS).filter((path) => {
+    const less = without(rest, "", path);
+    const isIgnored = textOf(outputOf(schema, less)) === wanted;
+    if (isIgnored) rest = less;
+    return isIgnored;
+  });
 }
 
 function outputOf(schema: Schema, input: unknown): { readonly value: unknown } | undefined {

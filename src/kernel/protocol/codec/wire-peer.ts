@@ -27,7 +27,19 @@ import {
   type MessageCodec,
   targetBytesOf,
 } from "./wire-frame.ts";
-import { clusterId, count, flag, parse, positive, quantity, type Schema, url, viewstamp } from "./wire-schemas.ts";
+import {
+  bytes,
+  clusterId,
+  count,
+  flag,
+  parse,
+  positive,
+  quantity,
+  type Schema,
+  text,
+  url,
+  viewstamp,
+} from "./wire-schemas.ts";
 
 const invoke: MessageCodec<Invoke> = {
   code: 1,
@@ -179,6 +191,18 @@ export const peerCodecs: CodecTable<PeerMessage> = {
   located,
   askClock: checked(60, "askClock", v.strictObject({ vid: count, askedAt: instant })),
   clock: checked(61, "clock", v.strictObject({ vid: count, askedAt: instant, wallNow: instant })),
+  askInput: checked(
+    62,
+    "askInput",
+    v.strictObject({
+      vid: count,
+      key: text,
+      kind: v.picklist(["command", "query"]),
+      body: bytes,
+      ignored: v.array(v.number()),
+    }),
+  ),
+  inputRead: checked(63, "inputRead", v.strictObject({ vid: count, key: text, readsMore: flag })),
   prepare: checked(32, "prepare", v.strictObject({ view, ballot })),
   promise: checked(33, "promise", promise),
   accept: checked(34, "accept", accept),

@@ -10,6 +10,7 @@
 import { standingIn } from "../../protocol/machine-versions.ts";
 import type { Uses } from "../components.ts";
 import { DelayedAnswers } from "./delayed-answers.ts";
+import { InputCheck } from "./input-check.ts";
 import type { LedView } from "./led-view.ts";
 import type { Progress } from "./progress.ts";
 import type { Repairs } from "./repairs.ts";
@@ -22,6 +23,7 @@ export type Handing = "done" | "moving" | "waiting";
 const NONE: readonly never[] = [];
 
 export class Deploy {
+  readonly inputs: InputCheck;
   readonly #node: Dependencies;
   readonly #led: LedView;
   readonly #repairs: Repairs;
@@ -36,6 +38,7 @@ export class Deploy {
     this.#node = node;
     this.#led = led;
     this.#repairs = repairs;
+    this.inputs = new InputCheck(node, led, () => this.#available.filter((one) => this.#standingIn(one).length > 0));
     this.#answers = new DelayedAnswers(node);
   }
 

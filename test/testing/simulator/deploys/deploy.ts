@@ -172,6 +172,7 @@ class Run {
     }
     if (this.#style === "kills in turn" && this.kinds.has("only old nodes execute") && this.#builds.length === 2)
       this.cluster.violated(LAW, "the nodes differ despite the branch");
+    if (this.#shoppers.refusedFields > 0) this.kinds.add("new field by name refused");
     const [failure] = this.#shoppers.failures;
     if (failure !== undefined && this.#style !== "any order") this.cluster.violated(LAW, `a call fails: ${failure}`);
   }
@@ -194,6 +195,8 @@ class Run {
       const isRefused = await this.#isRefused(node);
       if (isRefused) node.start();
       await this.#untilHealthy();
+      if (build <= this.#last && rollbacks <= 0 && !rollsBack && "input field" in this.#builds[build - 1].edits)
+        this.#shoppers.isFieldDeployed ||= this.#style !== "any order";
       await this.#pause();
       if (isRefused) return;
     }

@@ -121,6 +121,7 @@ export function machineOf(build: Build): AnyMachine {
       rows: query(v.undefined(), ({ rows }: Shop) => [...rows], allow("anyone")),
       row: query(v.string(), ({ rows }: Shop, id) => rows.get(id), allow("anyone")),
       objects: query(v.undefined(), ({ stock, stats }: Shop) => ({ ...stock, ...stats }), allow("anyone")),
+      echo: query(order, (_state, input) => input, allow("anyone")),
       archived: query(v.undefined(), ({ archive }: Shop) => archive.size, allow("anyone")),
       ...(has("query") && { count: query(v.undefined(), ({ rows }: Shop) => rows.size, allow("anyone")) }),
     },

@@ -19,6 +19,10 @@ const UNTIL_SWITCH = { timeoutMs: 600_000 };
 export class Shoppers implements Workload {
   answered = 0;
   isDone = false;
+  /** Set once a member knows the new input field, and will stay. From then on, a client without it sends it too. */
+  isFieldDeployed = false;
+  /** How many of those calls were refused, because they came before the switch. */
+  refusedFields = 0;
   readonly seen = new Map<string, { readonly row: Row; readonly at: number }>();
   /** The errors of calls, other than the machine's refusals. */
   readonly failures: string[] = [];
@@ -88,6 +92,7 @@ export class Shoppers implements Workload {
     const junk = random.chance(0.2) ? { junk: 1 } : {};
     const input = (id: string) => ({ id, size: "small", extras: [{ name: "bow", ...junk }], ...junk });
     if (choice < 0.95) return this.#command(client, "order", input, { subject });
+    await core.ask("shop", "echo", input("echo")).catch((error) => this.#failed("echo", error));
     const rows = await core.ask("shop", "rows", undefined).catch((error) => this.#failed("rows", error));
     for (const [id, row] of (rows as [string, Row][]) ?? []) this.saw(id, row);
   }
@@ -95,6 +100,7 @@ export class Shoppers implements Workload {
   async #newCall(client: ClientProcess): Promise<unknown> {
     const { core, random, number, sleep } = client;
     await sleep(400);
+    if (number === 1 && this.isFieldDeployed) return this.#callByName(client);
     const edit = random.pick(["none", ...Object.keys(this.#buildOf(number).edits)]);
     const options = { ...UNTIL_SWITCH, subject: "ada" };
     if (edit === "command") return this.#command(client, "gift", (id) => id, options);
@@ -108,6 +114,22 @@ export class Shoppers implements Workload {
       extras: [{ name: "card", note: this.#notes.getOrInsert(id, id) }],
     });
     return this.#command(client, "order", input, options);
+  }
+
+  /** The first client has no edited definition, so to a node its calls are those of a caller by name. */
+  async #callByName(client: ClientProcess): Promise<void> {
+    const { core, random } = client;
+    const id = `by name ${++this.#made}`;
+    const input = { id, size: "small", extras: [{ name: "card", note: this.#notes.getOrInsert(id, id) }], junk: 1 };
+    try {
+      if (random.chance(0.5)) await core.execute("shop", "order", input, { subject: "ada" });
+      else if (((await core.ask("shop", "echo", input)) as Row).extras[0].note !== id)
+        this.#violated(`the query ${id} has lost its note`);
+    } catch (error) {
+      if (error.code !== "WrongMachine") return this.#failed(id, error);
+      this.refusedFields++;
+      this.#undone.push(id);
+    }
   }
 
   async #command({ core }: ClientProcess, name: string, input: (id: string) => unknown, options): Promise<void> {

@@ -81,6 +81,8 @@ function missingOnDisk(facts: Facts, node: NodeFacts, message: PeerMessage): str
       const isPromised = message.versions.every(({ name, version }) => promised(name) >= version);
       return isPromised ? viewMissing(node, message.vid) : "the promise to be ready";
     }
+    case "askInput":
+    case "inputRead":
     case "askClock":
     case "clock":
     case "fetch":

@@ -1,0 +1,71 @@
+/**
+ * Finds the calls that would lose a new input field in a rolling deploy, if their client has no definition to tell
+ * (docs/internals/machines.md#editing-in-place). A field that the primary's schema ignores may be new, or unknown to
+ * every version. So the primary asks a member with the edited code, and the client repeats the call meanwhile.
+ * @module
+ */
+import { calleeOf } from "../../protocol/calls.ts";
+import type { Query } from "../../protocol/client-messages.ts";
+import type { MachineVersion } from "../../protocol/machine.ts";
+import { versionOf, versionsOf } from "../../protocol/machine-versions.ts";
+import type { AskInput, InputRead } from "../../protocol/messages.ts";
+import { crc32 } from "../../util/crc32.ts";
+import { keyDigest } from "../../util/digests.ts";
+import type { Uses } from "../components.ts";
+import { unwrapped } from "../upgrade/awaited.ts";
+import type { LedView } from "./led-view.ts";
+import type { Progress } from "./progress.ts";
+
+/** What a question counts beside its call, so that the number of small ones has a bound too. */
+const QUESTION_BYTES = 256;
+
+/** The edited definitions for which a call was written: its client's own, or one that reads more of its input. */
+export type WrittenFor = readonly MachineVersion[] | undefined | "unknown";
+
+export class InputCheck {
+  readonly #node: Uses<"state">;
+  readonly #led: LedView;
+  /** The members that stand in, and can answer. */
+  readonly #members: () => readonly Progress[];
+  /** By the digest of a call. All are forgotten after `suspectMs`, which also repeats a question that was lost. */
+  readonly #verdicts: Map<string, "asked" | "reads" | "ignores"> = new Map();
+  #forgetsAt = 0;
+  #askedBytes = 0;
+
+  constructor(node: Uses<"state">, led: LedView, members: () => readonly Progress[]) {
+    this.#node = node;
+    this.#led = led;
+    this.#members = members;
+  }
+
+  writtenFor(kind: AskInput["kind"], call: Pick<Query, "body" | "edited">, now: number): WrittenFor {
+    const { state, options } = this.#node;
+    const members = this.#members();
+    const body = unwrapped(call.body);
+    const name = calleeOf(body)?.machine ?? "";
+    const version = Math.max(0, ...members.map(({ edits }) => versionOf(edits, name)));
+    const known = Math.max(versionOf(call.edited ?? [], name), ...versionsOf(state.machine.build.supported, name));
+    const fields = version > known ? state.machine.ignoredFields(kind, body) : [];
+    if (fields.length === 0) return call.edited;
+    if (now >= this.#forgetsAt) {
+      this.#verdicts.clear();
+      [this.#forgetsAt, this.#askedBytes] = [now + options.suspectMs, 0];
+    }
+    const key = `${kind} ${body.length} ${crc32(body)}`;
+    const verdict = this.#verdicts.get(key);
+    if (verdict === "ignores") return call.edited;
+    if (verdict === "reads") return [{ name, version }];
+    if (verdict === undefined && this.#askedBytes < options.maxPendingBytes) {
+      this.#verdicts.set(key, "asked");
+      this.#askedBytes += body.length + QUESTION_BYTES;
+      const { peer } = members.find(({ edits }) => versionOf(edits, name) === version)!;
+      const ignored = fields.map((field) => keyDigest(field));
+      this.#led.send(peer.id, { type: "askInput", vid: this.#led.view.vid, key, kind, body, ignored });
+    }
+    return "unknown";
+  }
+
+  onAnswer({ key, readsMore }: InputRead): void {
+    if (this.#verdicts.has(key)) this.#verdicts.set(key, readsMore ? "reads" : "ignores");
+  }
+}
