@@ -109,7 +109,7 @@ class Cluster {
 /** Leaves out the directory's lock and the watermark, which the storage renews before a node can read anything. */
 function filesIn(directory: string): Record<string, string> {
   const names = readdirSync(directory).filter((name) => !/^(lock|mutex|mark-)/i.test(name));
-  return Object.fromEntries(names.map((name) => [name, readFileSync(join(directory, name), "base64")]));
+  return Object.fromEntries(names.map((name) => [name, readFileSync(join(directory, name), "latin1")]));
 }
 
 async function expectUntouched(directory: string, start: () => Promise<unknown>): Promise<void> {
@@ -175,6 +175,7 @@ test("the log and the snapshot of a full node are refused and left as they are, 
   cpSync(stopped, killed, { recursive: true, filter: (path) => path === stopped || /log-\d+$/.test(path) });
   await node.stop();
   assert.match(readdirSync(stopped).join(), "snapshot-");
+  assert.not.match(Object.values(filesIn(stopped)).join(), "~kernel", "a full cluster stores no trace of the kernel");
   for (const directory of [stopped, killed])
     await expectUntouched(directory, () => cluster.start("a", kernel, { storage: fileStorage(directory) }));
 });
