@@ -104,7 +104,7 @@ test("a subscription survives a renewal with the same rights, but not one with f
 test("a kept subscription is resumed only on its connection, and with the rights that it had", async () => {
   await using setup = await start();
   const [client, other] = [await setup.node.login("reader", ["kv:read:*"]), await setup.node.login("other", [])];
-  const resume = (from, { xid }) => from.ask({ type: "resume", known: "", kept: xid });
+  const resume = (from, { xid }) => from.ask({ type: "resume", known: "", parked: xid });
   const first = await client.ask({ type: "subscribe", known: "", body: bodyOf("kv.get", "a"), keeps: true });
   assert.is(outcome(await resume(other, first)), "INVALID");
   await client.ask({ type: "authenticate", credential: await credential("reader", ["kv:read:b"]) });
@@ -116,7 +116,7 @@ test("a kept subscription is not resumed after its credential has expired", asyn
   const client = await setup.node.login("reader", ["kv:read:a"], HOUR_MS / 4);
   const { xid } = await client.ask({ type: "subscribe", known: "", body: bodyOf("kv.get", "a"), keeps: true });
   setup.node.skewMs = HOUR_MS / 2;
-  assert.is(outcome(await client.ask({ type: "resume", known: "", kept: xid })), "UNAUTHORIZED");
+  assert.is(outcome(await client.ask({ type: "resume", known: "", parked: xid })), "UNAUTHORIZED");
 });
 
 test.run();

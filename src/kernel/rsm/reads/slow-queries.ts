@@ -47,7 +47,7 @@ export class SlowQueries {
   readonly #suspects: Map<string, Suspect> = new Map();
   /** By handler: its suspects since it last ran fast. */
   readonly #streaks: Map<string, Set<string>> = new Map();
-  #lastLongRun: (Pick<SlowQuery, "query" | "handler" | "ms"> & { readonly at: number }) | undefined;
+  #lastLongExecution: (Pick<SlowQuery, "query" | "handler" | "ms"> & { readonly at: number }) | undefined;
   /** The time of the last tick. */
   #now = 0;
   #subjectReads = 0;
@@ -79,7 +79,7 @@ export class SlowQueries {
     const isSuspected = suspect !== undefined || streak.length > 0;
     // The peers may have heard nothing for one heartbeat when the query began.
     if (ms >= options.suspectMs - options.heartbeatMs) {
-      this.#lastLongRun = { query: keyOf(body, caller), handler: handlerOf(body), ms, at: this.#now };
+      this.#lastLongExecution = { query: keyOf(body, caller), handler: handlerOf(body), ms, at: this.#now };
       if (isSuspected) this.#strike();
     } else if (isSuspected) this.#acquit(keyOf(body, caller), handlerOf(body), streak.concat(suspect ?? []), ms);
     return answer;
@@ -87,13 +87,13 @@ export class SlowQueries {
 
   /** A view has removed this node, or has only replaced it as primary, which an operator may have asked for. */
   unseated(isRemoved: boolean): void {
-    if (isRemoved || (this.#lastLongRun?.ms ?? 0) >= this.#node.options.suspectMs) this.#strike();
+    if (isRemoved || (this.#lastLongExecution?.ms ?? 0) >= this.#node.options.suspectMs) this.#strike();
   }
 
   onReport(from: NodeId, report: SlowQuery): void {
     this.#record(from, report);
     // The successor of a blocked primary usually gets the query before the report.
-    if (report.strikes > 0 && report.query === this.#lastLongRun?.query) this.#strike();
+    if (report.strikes > 0 && report.query === this.#lastLongExecution?.query) this.#strike();
   }
 
   /** Repeats this node's recent reports. Call for each new view and connection, since a long pause ends both. */
@@ -115,17 +115,17 @@ export class SlowQueries {
   }
 
   #strike(): void {
-    const run = this.#lastLongRun;
-    this.#lastLongRun = undefined;
-    if (run === undefined || !this.#isRecent(run)) return;
+    const last = this.#lastLongExecution;
+    this.#lastLongExecution = undefined;
+    if (last === undefined || !this.#isRecent(run)) return;
     const { id } = this.#node.config.self;
-    const earlier = this.#suspects.get(run.query)?.reports.get(id)?.strikes ?? 0;
+    const earlier = this.#suspects.get(last.query)?.reports.get(id)?.strikes ?? 0;
     const report: SlowQuery = {
       type: "slowQuery",
-      query: run.query,
-      handler: run.handler,
+      query: last.query,
+      handler: last.handler,
       strikes: earlier + 1,
-      ms: run.ms,
+      ms: last.ms,
     };
     this.#record(id, report);
     this.#send(report);

@@ -190,8 +190,8 @@ export class UpgradeHold implements VersionsOnHold {
     // The services join a cluster of the kernel in their newest versions, so that its feature level never falls.
     const atOnce = isKernelAlone(binding) && !isKernelAlone(this.#newest) ? this.#newest : this.#floor;
     const permitted = [edited, upgradeAfterMs === undefined ? atOnce : []].reduce(newestOfBoth, binding);
-    const held = versionOf(binding, KERNEL_MACHINE) > 0 ? this.#newest : this.#usual;
-    const limits = held.flatMap(({ name, version: newest }) => {
+    const candidates = versionOf(binding, KERNEL_MACHINE) > 0 ? this.#newest : this.#usual;
+    const limits = candidates.flatMap(({ name, version: newest }) => {
       const isBuiltIn = this.#isBuiltIn(name);
       const since = this.#firstStarts.get(isBuiltIn ? this.#releaseKey : this.#buildKey) ?? at;
       const until = Math.max(since, earliest) + (upgradeAfterMs ?? (isBuiltIn ? DEFAULT_HOLD_MS : 0));

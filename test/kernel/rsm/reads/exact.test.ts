@@ -176,7 +176,7 @@ test("a watcher that does not ask costs no run and no message, and is soon forgo
   assert.equal([watcher.value, watcher.results], [100, 2]);
   primary.settle(1500);
   assert.is(primary.table.readBytes, 0);
-  assert.is(primary.table.resume(1, { xid: 99, known: "", kept: watcher.xid }), undefined);
+  assert.is(primary.table.resume(1, { xid: 99, known: "", parked: watcher.xid }), undefined);
 });
 
 test("kept subscriptions give way to new ones at the limit", () => {
@@ -192,7 +192,7 @@ test("kept subscriptions give way to new ones at the limit", () => {
 test("after an upgrade, subscribers with limited rights must subscribe again", () => {
   const { primary, watch } = auction();
   const read = ({ title }) => title;
-  const [, waiting, kept] = [{}, { scope: () => [] }, { scope: () => [], isPaused: true }].map((own) =>
+  const [, waiting, parked] = [{}, { scope: () => [] }, { scope: () => [], isPaused: true }].map((own) =>
     watch(read, own),
   );
   primary.settle();
@@ -200,7 +200,7 @@ test("after an upgrade, subscribers with limited rights must subscribe again", (
     primary.table.upgraded().map(({ xid }) => xid),
     [waiting.xid],
   );
-  assert.is(primary.table.resume(1, { xid: 99, known: "", kept: kept.xid }), undefined);
+  assert.is(primary.table.resume(1, { xid: 99, known: "", parked: parked.xid }), undefined);
 });
 
 test("read sets beyond their memory count as whole tables, and stay right", () => {

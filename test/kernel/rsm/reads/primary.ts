@@ -64,10 +64,10 @@ export class Primary {
   }
 
   ask(watcher) {
-    const { client, known, xid: kept } = watcher;
+    const { client, known, xid: parked } = watcher;
     const xid = (watcher.xid = ++this.#xids);
     this.waiting.set(xid, watcher);
-    const resumed = watcher.keeps && known !== "" ? this.table.resume(client, { xid, known, kept }) : undefined;
+    const resumed = watcher.keeps && known !== "" ? this.table.resume(client, { xid, known, parked }) : undefined;
     this.table.confirmed(resumed ?? this.table.add(client, watcher), this.now);
   }
 
