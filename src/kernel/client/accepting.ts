@@ -1,7 +1,7 @@
 /**
- * Lets a service tell a client's `close` about a write that is not in the client's own queue, because it waits
- * elsewhere or takes several calls. Such an *accepted* write is counted, and its calls still pass while the client
- * closes.
+ * Lets a service tell a client's `close` about a write that the session does not have yet, because it waits for an
+ * earlier call or takes several commands. Such an *accepted* write is counted, and its commands still pass while the
+ * client closes.
  * @module
  */
 

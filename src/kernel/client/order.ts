@@ -1,5 +1,6 @@
 /**
- * What a call declares about its place among the client's other calls. `WriteQueue` keeps that order.
+ * Defines `Order`, with which a call declares which of the client's earlier calls it must not overtake, for example
+ * those that write the same key. `WriteQueue` enforces these declarations.
  * @module
  */
 
@@ -9,7 +10,7 @@ export interface Order {
   readonly keys?: readonly string[];
   /** Stands for all keys that begin with it. */
   readonly prefix?: string;
-  /** Names that order calls as keys do. A call that waits only in a lane holds up nothing outside its keys and lanes. */
+  /** Names that order calls as keys do. A call that waits only in a lane delays nothing outside its keys and lanes. */
   readonly lanes?: readonly string[];
   /** Whether the call also follows every *displaced* call: one that waits for a key, or follows another that does. */
   readonly followsAll?: boolean;

@@ -1,9 +1,12 @@
 /**
- * Keeps a client's calls in order where its session cannot: around a call that is not sent at once as one command.
+ * Keeps a client's writes in the order in which the program made them. The session already orders single commands that
+ * are sent at once. But a call may take several commands, as when it deletes a large prefix, and later calls must not
+ * overtake it. They wait in this queue.
  *
- * A call waits for the earlier calls that its `Order` names, and for no others. The one exception lasts a round trip:
- * most calls on a prefix take one command, and while only such calls are under way, no write of a key passes a
- * displaced one. A call leaves the queue when the session has its last command.
+ * A call waits for the earlier calls that its `Order` names, and for no others. It is *displaced* if it waits for a
+ * key, or behind a call that does. There is one exception, which lasts a round trip: most calls on a prefix take one
+ * command, and while only such calls are under way, no write of a key passes a displaced one. A call leaves the queue
+ * when the session has its last command.
  * @module
  */
 import { decodeCall, encodeCall } from "../protocol/calls.ts";

@@ -1,7 +1,8 @@
 /**
- * Finds the calls that would lose a new input field in a rolling deploy, if their client has no definition to tell
- * (docs/internals/machines.md#editing-in-place). A field that the primary's schema ignores may be new, or unknown to
- * every version. So the primary asks a member with the edited code, and the client repeats the call meanwhile.
+ * Stops the old code from silently dropping a new input field during a rolling deploy
+ * (docs/internals/machines.md#editing-in-place). If the primary's schema ignores a field of a call, the field is either
+ * new or unknown to every version, and a client without the machine's definition cannot say which. So the primary asks
+ * a member that has the new code, and the client repeats the call meanwhile.
  * @module
  */
 import { calleeOf } from "../../protocol/calls.ts";
