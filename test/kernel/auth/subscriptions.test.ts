@@ -101,7 +101,7 @@ test("a subscription survives a renewal with the same rights, but not one with f
   assert.equal(answersTo7(client), ["BUSY"]);
 });
 
-test("a kept subscription is resumed only on its connection, and with the rights that it had", async () => {
+test("a parked subscription is resumed only on its connection, and with the rights that it had", async () => {
   await using setup = await start();
   const [client, other] = [await setup.node.login("reader", ["kv:read:*"]), await setup.node.login("other", [])];
   const resume = (from, { xid }) => from.ask({ type: "resume", known: "", parked: xid });
@@ -111,7 +111,7 @@ test("a kept subscription is resumed only on its connection, and with the rights
   assert.is(outcome(await resume(client, first)), "INVALID");
 });
 
-test("a kept subscription is not resumed after its credential has expired", async () => {
+test("a parked subscription is not resumed after its credential has expired", async () => {
   await using setup = await start();
   const client = await setup.node.login("reader", ["kv:read:a"], HOUR_MS / 4);
   const { xid } = await client.ask({ type: "subscribe", known: "", body: bodyOf("kv.get", "a"), keeps: true });

@@ -117,7 +117,7 @@ export class SlowQueries {
   #strike(): void {
     const last = this.#lastLongExecution;
     this.#lastLongExecution = undefined;
-    if (last === undefined || !this.#isRecent(run)) return;
+    if (last === undefined || !this.#isRecent(last)) return;
     const { id } = this.#node.config.self;
     const earlier = this.#suspects.get(last.query)?.reports.get(id)?.strikes ?? 0;
     const report: SlowQuery = {
