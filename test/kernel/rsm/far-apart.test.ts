@@ -59,9 +59,10 @@ for (const [delayMs, diskMs] of [
   });
 }
 
-test("a distant member stays in the view under any write load", () => {
+test("a distant member is not taken for dead under any write load", () => {
   for (const everyMs of [52, 352]) {
-    const world = start(["a", "b", "c"]);
+    // By default the primary would remove the member for being slow (slow-nodes.release.ts).
+    const world = start(["a", "b", "c"], { slowNodeMs: 0 });
     const session = open(world, "a", 600_000);
     const pass = moveAway(world, "c", 160);
     for (let number = 1; number * everyMs < 10_000; number++) {
