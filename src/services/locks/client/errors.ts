@@ -66,7 +66,7 @@ export function stolenError(name: string): DOMException {
 }
 
 export function closedError(): ViewstampError {
-  return new ViewstampError("Closed", "the lock client is closed; call connectLocks() to create a new one");
+  return new ViewstampError("Closed", "the lock client is closed; create a new one with open() or connectLocks()");
 }
 
 export function tooManyRequestsError(cause?: MachineError): ViewstampError {
