@@ -63,7 +63,9 @@ test("generated calls over a connection, over HTTP and from the CLI are each cou
   const tally = Object.fromEntries(calls.map(({ name }) => [name, { runs: 0, refusals: 0, denials: 0 }]));
   const ways = fc.constantFrom("connection", "CLI", "a", "b", "c");
   const steps = fc.tuple(fc.constantFrom(...calls), fc.constantFrom(...Object.keys(rights)), ways, fc.boolean());
-  for (const [at, [{ name, input, fails }, subject, way, hasKey]] of (await fc.sample(steps, 150)).entries()) {
+  const fromCli = calls.flatMap((call) => ["ada", "outsider"].map((subject) => [call, subject, "CLI", false] as const));
+  const all = [...(await fc.sample(steps, 150)), ...fromCli];
+  for (const [at, [{ name, input, fails }, subject, way, hasKey]] of all.entries()) {
     const { core, api, cli } = callers[subject];
     const isCommand = name in tracker.commands;
     const headers = hasKey && isCommand ? { "Idempotency-Key": `${at}` } : {};
