@@ -19,8 +19,8 @@ interface Referenced {
 }
 
 /**
- * A deadline may have passed, or lie far ahead. For a delay outside their range, runtimes print a warning and wait a
- * millisecond.
+ * Clamps the delay, because a deadline may have passed or lie far ahead. For a delay that is out of range, runtimes
+ * print a warning and wait one millisecond.
  */
 function setTimer(ms: number, callback: () => void, background = false): Timer {
   const timer = startTimer(callback, ms > 0 ? Math.min(ms, MAX_TIMEOUT_MS) : 0);
@@ -32,7 +32,7 @@ function randomId(): string {
   return crypto.getRandomValues(new Uint8Array(8)).toHex();
 }
 
-/** All that the edge client needs of the environment. */
+/** The `Environment` without `afterIteration`, which the edge client does not need. */
 export const systemClock: Omit<Environment, "afterIteration"> = {
   now: () => monotonicClock.now(),
   wallNow: () => wallClock.now(),

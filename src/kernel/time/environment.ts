@@ -8,7 +8,7 @@ import { printable } from "../util/printable.ts";
 import { systemClock } from "./clock.ts";
 import { afterIteration } from "./iteration.ts";
 
-/** Node's sockets report their close through `nextTick`, which Sinon fakes by default, and marks with its `clock`. */
+/** True if Sinon has faked `nextTick`, as it does by default. Node's sockets then never report that they closed. */
 export function hidesClosedSockets(): boolean {
   return Object(globalThis.process?.nextTick).clock !== undefined;
 }
@@ -24,7 +24,7 @@ export function hidesClosedSockets(): boolean {
  */
 export const systemEnvironment: Environment = { ...systemClock, afterIteration, hidesClosedSockets };
 
-/** Reports on the console what the application has given no handler for. */
+/** Prints a problem to the console. Used when the application has set no handler for it. */
 export function warn(text: string): void {
   console.error(`viewstamp: ${printable(text)}`);
 }

@@ -59,7 +59,7 @@ export function afterIteration(callback: () => void): void {
   scheduler(callback);
 }
 
-/** For a call that needs no I/O. Without this, a loop that awaits it would starve the I/O that it waits for. */
+/** Await this in a call that does no I/O. Otherwise a loop that polls that call would starve the event loop. */
 export function nextIteration(): Promise<void> {
   return new Promise(afterIteration);
 }

@@ -15,9 +15,8 @@ type TimeGlobal =
   | "Date";
 
 /**
- * A cluster runs on real time, whatever a test does to the clock of its own process. Call this once, as a module loads,
- * which ignores fake timers that are installed later. If the fake timers of Jest, Vitest or Sinon are installed
- * already, their `clock` has the originals.
+ * Returns the real global. Call this while a module loads, so that fake timers that are installed later have no effect.
+ * If the fake timers of Jest, Vitest or Sinon are already installed, the original is taken from their `clock` property.
  */
 export function real<Name extends TimeGlobal>(
   name: Name,

@@ -9,7 +9,7 @@ const BATCH_LENGTH = 2048;
 export class BatchSorter<Item> {
   readonly #compare: (a: Item, b: Item) => number;
   #open: Item[] = [];
-  /** Each batch is descending, and the batches are in the order of their last items, the lowest last. */
+  /** Each batch is sorted in descending order. The batches are ordered by their lowest item, also descending. */
   readonly #batches: Item[][] = [];
 
   constructor(compare: (a: Item, b: Item) => number) {
@@ -38,7 +38,7 @@ export class BatchSorter<Item> {
     const batches = this.#batches;
     const lowest = batch[batch.length - 1]!;
     let low = 0;
-    // The search begins at the end, where a batch stays if the items came nearly sorted.
+    // Binary search that tries the end first, which is where the batch belongs if the input was nearly sorted.
     for (let high = batches.length, middle = high - 1; low < high; middle = (low + high) >>> 1) {
       const other = batches[middle]!;
       if (this.#compare(other[other.length - 1]!, lowest) >= 0) low = middle + 1;

@@ -4,9 +4,7 @@
  * @module
  */
 
-/**
- * Makes `instanceof type` true for instances of the class of this name from any copy. Subclasses keep the usual check.
- */
+/** Makes `instanceof type` true for this class's instances from any copy of the package. Subclasses are unaffected. */
 export function brand(type: { readonly prototype: object }, name: string): void {
   const tag = Symbol.for(`viewstamp.${name}`);
   Object.defineProperty(type.prototype, tag, { value: true });

@@ -9,7 +9,7 @@ export function isBuffer(value: unknown): boolean {
   return runtime.Buffer?.isBuffer(value) === true;
 }
 
-/** Changes the class of the bytes themselves. */
+/** Turns the array into a `Buffer` in place, by changing its prototype. */
 export function turnIntoBuffer(bytes: Uint8Array): Uint8Array {
   return runtime.Buffer === undefined ? bytes : Object.setPrototypeOf(bytes, runtime.Buffer.prototype);
 }

@@ -10,7 +10,7 @@ const tables = makeTables();
 /** From this length on, a DataView is worth creating: it reads the bytes twice as fast. */
 const MANY_BYTES = 512;
 
-/** From this length on, the runtime's function is worth a call. */
+/** From this length on, the native function is faster despite the overhead of calling it. */
 const NATIVE_BYTES = 4096;
 
 type NativeCrc32 = (bytes: Uint8Array, before: number) => number;
@@ -21,7 +21,7 @@ export function offerNativeCrc32(offered: NativeCrc32): void {
   native = offered;
 }
 
-/** Table 0 is the classic table. Table n gives the effect of a byte that n further bytes follow. */
+/** Table 0 is the classic table. Table n gives the contribution of a byte that is followed by n more bytes. */
 function makeTables(): Int32Array {
   const made = new Int32Array(8 * 256);
   for (let byte = 0; byte < 256; byte++) {

@@ -17,7 +17,7 @@ export function keyDigest(key: unknown, before = 1): number {
   return digest;
 }
 
-/** 0 for a missing row. */
+/** Combines a key's digest with its encoded row. Returns 0 for a missing row. */
 export function rowDigest(ofKey: number, row: string | Uint8Array | undefined): number {
   if (row === undefined) return 0;
   return mixed(typeof row === "string" ? textDigest(row, ofKey) : mixed(ofKey, crc32(row)), 0);

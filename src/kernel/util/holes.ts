@@ -8,8 +8,8 @@
 export const MAX_ARRAY_LENGTH: number = 2 ** 32 - 1;
 
 /**
- * The holes that a command may give a stored array at once. A `for … of` or a spread passes each of them on every node,
- * and again at each replay, so one client's index must not make billions.
+ * The most holes that a command may add to a stored array at once. A `for … of` or a spread visits every hole, on every
+ * node and in every replay, so a huge index from a client must not create billions of them.
  */
 export const MAX_KEPT_HOLES: number = 2 ** 20;
 
@@ -52,7 +52,7 @@ export function indexesIfHoles(value: unknown): number[] | undefined {
   return indexes.length < value.length ? indexes : undefined;
 }
 
-/** Adds holes to an array that is to have this many items. Assigning the length would allocate up to 256 MiB. */
+/** Appends holes up to `length`. `items` is the final item count. Assigning `length` could allocate 256 MiB. */
 export function lengthen(array: unknown[], length: number, items: number): unknown[] {
   if (length <= array.length) return array;
   if (length <= ALWAYS_ALLOCATED && isSparse(length, items)) {

@@ -8,15 +8,15 @@ import { chacha20 } from "@noble/ciphers/chacha.js";
 export const KEY_BYTES = 32;
 
 const BLOCK_BYTES = 64;
-/** Most handlers draw a few numbers, so a stream begins with one block, and doubles up to this size. */
+/** Most handlers need few numbers, so the buffer starts at one block, and doubles up to this size. */
 const MAX_BUFFER_BYTES = 1024;
 
-/** A key for each `number`. None reveals `key` or another one. */
+/** Derives a separate key for each `number`. A derived key reveals neither `key` nor any other derived key. */
 export function derivedKey(key: Uint8Array, number: number): Uint8Array {
   return chacha20(key, nonceOf(number, 0), new Uint8Array(KEY_BYTES));
 }
 
-/** Replicas must draw the same numbers in every release, so the output is part of the format. */
+/** Replicas must get the same numbers in every release, so the output can never change. */
 export class SecretRandom {
   readonly #key: Uint8Array;
   readonly #nonce: Uint8Array;
@@ -24,7 +24,7 @@ export class SecretRandom {
   #at = 0;
   #nextBlock = 0;
 
-  /** Each pair of a safe integer and a 32-bit `stream` gives other numbers. */
+  /** Each combination of `number` (a safe integer) and `stream` (32 bits) gives an independent sequence. */
   constructor(key: Uint8Array, number: number, stream: number) {
     this.#key = key;
     this.#nonce = nonceOf(number, stream);

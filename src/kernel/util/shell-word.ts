@@ -6,7 +6,7 @@
 /** A shell reads the result as one word, and expands nothing in it. */
 export function shellWord(text: string): string {
   if (/^[\w@%+=:,./-]+$/.test(text)) return text;
-  // cmd.exe knows only double quotes, and a path of Windows cannot contain one.
+  // Use double quotes for a Windows path: cmd.exe has no single quotes, and a path cannot contain a double quote.
   if (/^([a-z]:|\\)\\[^"$`]*$/i.test(text)) return `"${text}"`;
   return `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -6,7 +6,7 @@
 import type { Compare, Tree } from "./versioned-map.ts";
 
 class Cursor<Key, Value> {
-  /** The subtrees after the open leaf, the next one last. */
+  /** A stack of the subtrees that follow the current leaf. */
   readonly rest: Tree<Key, Value>[];
   keys: readonly Key[] = [];
   values: readonly Value[] = [];
@@ -51,7 +51,7 @@ export function* differences<Key, Value>(
       a.rest.pop();
       b.rest.pop();
     } else if (ofA !== undefined || ofB !== undefined) {
-      // A leaf stays closed while the other side descends, because that may reach the same leaf.
+      // Do not open a leaf while the other cursor is at a branch, which may contain the same leaf.
       if (ofA?.kind === "branch" || (ofA !== undefined && ofB?.kind !== "branch")) a.open();
       if (ofB?.kind === "branch" || (ofB !== undefined && ofA?.kind !== "branch")) b.open();
     } else if (a.hasEntry || b.hasEntry) {

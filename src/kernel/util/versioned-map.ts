@@ -32,7 +32,7 @@ interface Branch<Key, Value> {
 
 type Node<Key, Value> = Leaf<Key, Value> | Branch<Key, Value>;
 
-/** A map's nodes. Those of a fork that is never written stay as they are. */
+/** The root of a map. The tree of a `forkOf` copy is immutable as long as that copy is not written. */
 export type Tree<Key, Value> = Node<Key, Value>;
 
 /** The new right sibling of a node that was split. */
@@ -67,7 +67,7 @@ const KEY_TYPES: ReadonlySet<string> = new Set(["string", "number", "bigint"]);
  * a comparison best when it has seen only one type.
  */
 function rankOf<Key>(keys: readonly Key[], key: Key, compare: Compare<Key>): number {
-  // Most maps with an order of their own are queues, which change at their ends.
+  // Check both ends first, because most maps with a custom comparator are queues, which change at their ends.
   if (keys.length === 0 || compare(keys[keys.length - 1]!, key) <= 0) return keys.length;
   const first = compare(keys[0]!, key);
   if (first >= 0) return first === 0 ? 1 : 0;
@@ -149,7 +149,7 @@ interface Recordable {
   [RECORD](recording: Recording | undefined): void;
 }
 
-/** Records how to undo the changes to some maps, and to the maps that are taken from them as values. */
+/** An undo log for some maps, and for the nested maps that are read from them. */
 export class Recording {
   readonly #maps: Set<Recordable> = new Set();
   /** The inverse of each change, oldest first. */
@@ -308,7 +308,7 @@ export class VersionedMap<Key, Value> {
     const leaf = this.#leafOf(key);
     const index = this.#rank(leaf.keys, key) - 1;
     if (!this.#isAt(leaf, index, key)) return false;
-    // With an order of its own, a map may contain another key that is equal to this one.
+    // Restore the stored key: with a custom comparator, it may be a different value that compares equal to `key`.
     const [storedKey, value] = [leaf.keys[index]!, leaf.values[index]!];
     this.#recording?.inverses.push(() => this.set(storedKey, value));
     return true;
@@ -332,7 +332,7 @@ export class VersionedMap<Key, Value> {
     const walk = direction === "forward" ? this.#walk(this.#root, from) : this.#walkBackward(this.#root, from);
     for (let next = walk.next(); next.done !== true;) {
       const entry = next.value;
-      // Read ahead before the caller can change the map. A walk after a change would depend on which snapshots exist.
+      // Read ahead before the caller can change the map. What a walk finds after a change depends on past snapshots.
       next = walk.next();
       yield entry;
       if (this.#changes === changes) continue;
@@ -390,10 +390,7 @@ export class VersionedMap<Key, Value> {
     return node;
   }
 
-  /**
-   * How many keys are at or before `key`. Of a branch's bounds, that is the index of the child to which the key
-   * belongs.
-   */
+  /** Returns how many keys are at or before `key`. For a branch's bounds, that is the index of the key's child. */
   #rank(keys: readonly Key[], key: Key): number {
     if (this.#compare === byValue && keys.length > 0) {
       const first = keys[0];
@@ -451,8 +448,8 @@ export class VersionedMap<Key, Value> {
   }
 
   /**
-   * Ascending inserts, as in a restore, leave full leaves behind instead of half-full ones. Only the last leaf splits
-   * so unevenly: descending keys just above any other full leaf would each get a leaf of their own.
+   * An append leaves the left leaf full, so ascending inserts, as in a restore, waste no space. Other leaves split
+   * evenly, or descending inserts just above a full leaf would each create a new leaf.
    */
   #splitLeaf(leaf: Leaf<Key, Value>, isAppend: boolean): Split<Key, Value> {
     const at = isAppend ? FULL : leaf.keys.length >>> 1;
