@@ -39,7 +39,7 @@ export function buildOf(machines: readonly AnyMachine[], router: Router, passive
   };
 }
 
-/** The feature level without which a version of a user's machine does not run as it is declared; 0 for any. */
+/** Returns the lowest feature level that this version of a user's machine needs, or 0 if any level will do. */
 function levelNeededBy(parts: Parts): number {
   if (declaresAllow(parts as unknown as AnyMachine)) return FEATURE_LEVELS.allow;
   return hasIndexes(parts) ? FEATURE_LEVELS.indexes : 0;

@@ -13,7 +13,7 @@ import type { MachineRunner } from "./runner.ts";
 
 export class CombinedCosts implements CostMeter {
   readonly #router: Router;
-  /** The calls that these bytes make, also through a commit or the HTTP gateway. */
+  /** Returns the machine calls in a request, including those wrapped in a commit or an HTTP gateway command. */
   readonly #reaches: (body: Uint8Array) => readonly Reached[];
 
   constructor(router: Router, reaches: (body: Uint8Array) => readonly Reached[]) {

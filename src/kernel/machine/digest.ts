@@ -38,7 +38,7 @@ export function digester(supported: readonly SupportedVersions[]): MachineDigest
   };
 }
 
-/** Replicas may differ in an index, as when their runtimes know different Unicode letters. */
+/** Skips the chunks of indexes. Healthy replicas may differ in those, e.g. if their Unicode versions differ. */
 function withoutIndexes(chunk: (value: unknown) => void): (value: unknown) => void {
   let place: "start" | "noTables" | "table" | "index" = "start";
   return (value) => {

@@ -98,7 +98,7 @@ export class CombinedMemory implements MachineMemory, QuotaSource {
     return this.#router.running;
   }
 
-  /** Only one level of wrapping is executed. */
+  /** Unwraps one level only, because a wrapper inside a wrapper is never executed. */
   unwrapped(command: Uint8Array): Uint8Array {
     const callee = calleeOf(command);
     if (callee?.machine !== SYSTEM_MACHINE || !this.#services.systemCommands[callee.name]?.wraps) return command;

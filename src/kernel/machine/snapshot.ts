@@ -6,7 +6,7 @@
  * - part: `1`, the machine's index in the head (varuint), then bytes of its stream
  * - end: `2`, then the encoded value `[values of the first machine, …]`
  *
- * In a stream each value is its length (u32, never cut) and its encoding.
+ * In a stream each value is its length (a u32, which never spans two chunks) and its encoding.
  * @module
  */
 
@@ -24,7 +24,7 @@ const HEAD = 0;
 const PART = 1;
 const END = 2;
 
-/** A chunk of this size is yielded without waiting for another value. */
+/** A chunk is emitted once it reaches this size, so it may be larger by one value. */
 const TARGET_CHUNK_BYTES = 32 * 1024;
 
 /** One machine's encoded values. */

@@ -22,7 +22,6 @@ export type SystemState<State extends object = object> = Pick<
   "init" | "deadline" | "tick" | "snapshot" | "restore"
 >;
 
-/** The machines of a replica. */
 export interface Assembly {
   /** The given machines, and the built-in ones that they need. */
   readonly machines: readonly AnyMachine[];
@@ -35,10 +34,10 @@ export interface Assembly {
 
 export const SYSTEM_FLOOR: MachineVersion = { name: SYSTEM_MACHINE, version: ROLLBACK_FLOOR.featureLevel };
 
-/** The first feature level of a cluster without the services. */
+/** The lowest feature level of a kernel-only cluster, which runs none of the built-in services. */
 const FIRST_KERNEL_LEVEL = 9;
 
-/** A lower `level` imitates an older release. */
+/** Tests pass a lower `level` to imitate an older release. */
 export function systemMachine(
   services: Services,
   state: SystemState,
@@ -47,7 +46,7 @@ export function systemMachine(
   return Object.freeze({ ...withLevels(SYSTEM_MACHINE, state, 1, level), ...services });
 }
 
-/** The system machine of the kernel alone. It has no call and no state, and its snapshot is empty. */
+/** Returns the system machine of a kernel-only cluster. It has no calls and no state, and its snapshot is empty. */
 export function kernelMachine(): AnyMachine {
   const init = (): object => ({});
   const snapshot = withAccount(() => [].values(), { bytes: () => 0 });
@@ -72,7 +71,7 @@ function withLevels(name: string, state: SystemState, first: number, last: numbe
   return renamed(definitionAt(last), name);
 }
 
-/** `defineMachine` refuses the reserved names, so that no user can take them. */
+/** Sets the reserved name afterwards, because `defineMachine` refuses it so that no user can take it. */
 function renamed(machine: AnyMachine, name: string): AnyMachine {
   const { previous } = machine;
   return Object.freeze({ ...machine, name, ...(previous && { previous: renamed(previous, name) }) });

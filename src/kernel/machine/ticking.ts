@@ -1,7 +1,7 @@
 /**
- * Tells the primary which machines a command reaches that have a `tick` hook. If such a machine's deadline has passed,
- * the primary appends a tick first, so that no handler sees a time after a deadline that has not been handled. Built-in
- * machines need none of this, because each of their commands checks their deadlines.
+ * Tells the primary which of the machines that a command calls have a `tick` hook. If such a machine's deadline has
+ * passed, the primary appends a tick first, so that no handler sees a time after a deadline that has not been handled.
+ * Built-in machines need none of this, because each of their commands checks their deadlines.
  * @module
  */
 import { calleeOf } from "../protocol/calls.ts";
@@ -17,7 +17,7 @@ export class Ticking implements TickingMachines {
   readonly #router: Router;
   readonly #services: Services;
   readonly #source: Pick<QuotaSource, "unwrapped">;
-  /** Each name, with a list of only that name. Every version counts, because an upgrade may precede the entry. */
+  /** Maps each machine with a `tick` to `[name]`. Any version counts, because an upgrade may precede the entry. */
   readonly #alone: ReadonlyMap<string, readonly string[]>;
 
   constructor(router: Router, services: Services, source: Pick<QuotaSource, "unwrapped">) {

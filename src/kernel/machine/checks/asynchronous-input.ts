@@ -1,7 +1,7 @@
 /**
  * Lets a node refuse a call whose input schema is asynchronous, before the call enters the log. Machines must be
- * synchronous, and some schema libraries take a check's promise for "valid". A client does a simpler test, because its
- * bundle must stay small.
+ * synchronous, and some schema libraries treat a promise from a check as "valid". A client does a simpler test, because
+ * its bundle must stay small.
  * @module
  */
 import { unlessThrown } from "../../util/unless-thrown.ts";
@@ -14,7 +14,7 @@ import { mayReachPromise } from "./valibot-inspection.ts";
 
 type Callback = (...given: unknown[]) => unknown;
 
-/** What a type of arktype has in `internal`. */
+/** The `internal` property of an arktype type. */
 interface ArkNode {
   (input: unknown): unknown;
   transform(map: (kind: string, inner: Inner) => Inner): ArkNode;
@@ -25,7 +25,7 @@ interface Inner {
   readonly morphs?: readonly (ArkNode | Callback)[];
 }
 
-/** Set by a probe. Parsing is synchronous, so one flag is enough. */
+/** Set by a *probe*, an instrumented copy of a schema. Parsing is synchronous, so one flag is enough. */
 let sawPromise = false;
 const probes: WeakMap<Schema, ArkNode | undefined> = new WeakMap();
 
@@ -38,12 +38,12 @@ export function noteSchemasOf(machine: AnyMachine): void {
       if (!isBuiltInCall(call) && mayReachPromise(call.schema)) suspects.add(call.schema);
 }
 
-/** Whether parsing some input might make a promise. No built-in schema can, and few of valibot can. */
+/** True if parsing might create a promise. False for all built-in schemas and most valibot schemas. */
 export function mayMakePromise(schema: Schema): boolean {
   return suspects.has(schema);
 }
 
-/** Like `parseNewInput`, but also finds a promise in the output, and one that arktype takes for "valid". */
+/** Like `parseNewInput`, but also detects a promise in the output, or a promise that arktype treats as "valid". */
 export function parseOnNode(schema: Schema, input: unknown): ParsedInput {
   const parsed = parseNewInput(schema, input);
   if ("issue" in parsed || !mayMakePromise(schema)) return parsed;
@@ -58,7 +58,7 @@ export function asynchronousIssue(schema: Schema, input: unknown): InputIssue | 
   return parsed !== undefined && "issue" in parsed && parsed.issue === ASYNCHRONOUS ? ASYNCHRONOUS : undefined;
 }
 
-/** Looks only into plain data. An instance of a class may keep a promise for its own ends. */
+/** True if the output contains a promise. Skips class instances, which may use a promise internally. */
 function holdsPromise(output: unknown): boolean {
   if (typeof output !== "object") return false;
   const found = new Set([output]);

@@ -45,7 +45,7 @@ function textOf(output: object | undefined): string | undefined {
   return output && unlessThrown(() => encodeValue(output).join());
 }
 
-/** The items of a collection share one path, so that a long list takes no more tries than one item. */
+/** Lists the paths of all fields. The items of a collection share one path, so a long list needs no extra parses. */
 function pathsIn(value: unknown, at: string): string[] {
   if (Array.isArray(value) || value instanceof Set || value instanceof Map)
     return [...value.values()].flatMap((item) => pathsIn(item, at));

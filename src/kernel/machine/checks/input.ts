@@ -42,12 +42,12 @@ export const ASYNCHRONOUS: InputIssue = {
 
 const shortcuts: WeakMap<Schema, (input: unknown) => boolean> = new WeakMap();
 
-/** Runs something that calls the functions of a schema. It must return its result, and throw what it throws. */
+/** Wraps each parse of a schema. It must return what `parse` returns, and throw what `parse` throws. */
 export type ParseGuard = <Result>(schema: Schema, parse: () => Result) => Result;
 
 let guard: ParseGuard = (_schema, parse) => parse();
 
-/** For the whole process, because a client's check of its input could also end a node that runs beside it. */
+/** Sets the guard for the whole process, because a client's parse could also crash a node in the same process. */
 export function guardParsing(own: ParseGuard): void {
   guard = own;
 }
@@ -66,8 +66,8 @@ export function withShortcut<Checked extends Schema>(schema: Checked, isValid: (
 }
 
 /**
- * Parses as a replica does when it executes a command. An asynchronous callback in a valibot schema passes here,
- * because logged commands must replay as they were answered. Never throws unless a schema's own function does.
+ * Parses input for execution. This does not reject a valibot schema's asynchronous callback, because a logged command
+ * must replay with its original result. Throws only if a function in the schema throws.
  */
 export function parseInput(schema: Schema, input: unknown): ParsedInput {
   return shortcuts.get(schema)?.(input) === true ? { value: input } : parseInFull(schema, input);
@@ -90,8 +90,8 @@ function parseValibot(schema: Schema, input: unknown, describe: typeof messageOf
 }
 
 /**
- * Replaces valibot's "Expected never" for an unknown field. Not for logged input: a handler can catch the error of
- * `ctx.addJob` and store its text.
+ * Improves valibot's message "Expected never" for an unknown field. Not used during execution, where messages cannot
+ * change: a handler can catch the error of `ctx.addJob` and store its text.
  */
 function messageOf(schema: Schema, { type, message, path }: BaseIssue<unknown>): string {
   if (type !== "strict_object" || !message.includes("Expected never")) return message;
@@ -112,7 +112,7 @@ function parseStandard(schema: Schema, input: unknown): ParsedInput {
   return { issue: { path: pathOf(keys), type: "schema", text: message } };
 }
 
-/** Parses input that is not in the log, and so also refuses it where a valibot schema turns out to be asynchronous. */
+/** Parses input that is not yet in the log. Unlike `parseInput`, it rejects an asynchronous valibot callback. */
 export function parseNewInput(schema: Schema, input: unknown): ParsedInput {
   if (shortcuts.get(schema)?.(input) === true) return { value: input };
   return isValibot(schema) && guard(schema, () => reachesPromise(schema, input))
@@ -126,8 +126,8 @@ export function issueText(call: string, { path, text }: InputIssue): string {
 }
 
 /**
- * The text of a replicated reply. It is hashed, so it is part of the format. Only valibot's path and type are in it:
- * which issue another library reports first may change with its version.
+ * Returns the message for a reply. Replicas compare hashes of replies, so it cannot change. It includes only valibot's
+ * path and type, because which issue another library reports first may depend on its version.
  */
 export function replicatedIssueText(call: string, schema: Schema, issue: InputIssue): string {
   if (!isValibot(schema)) return `input of ${call}: the schema refuses it`;

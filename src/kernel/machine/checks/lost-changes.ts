@@ -22,7 +22,7 @@ const WATCHED_BYTES = 1 << 20;
 const USE_BYTES = 64;
 const MAX_UNSTORED_KEYS = 1000;
 
-/** An object that stood for a row, and the row's bytes at that moment. */
+/** A handler's copy of a row, and the row's stored bytes when that copy was read or written. */
 interface StoredRow {
   readonly row: unknown;
   readonly stored: Packed | undefined;
@@ -31,7 +31,7 @@ interface StoredRow {
 interface Use extends StoredRow {
   readonly kind: "read" | "write";
   readonly key: Key;
-  /** How many uses of any table came before. */
+  /** The position of this use among the handler's uses of all tables. */
   readonly order: number;
 }
 
@@ -40,12 +40,12 @@ export class LostChanges implements RowObserver {
   readonly #uses: Map<object, Use[]> = new Map();
   /** For each table, the keys whose copies had been changed, and not stored, when their watch ended. */
   #unstoredKeys: Map<object, Set<unknown>> | undefined;
-  /** Such a copy may still be stored under another key. */
+  /** The changed copies behind `#unstoredKeys`. Storing one later, even under another key, clears its key. */
   #unstoredCopies: WeakMap<object, { readonly keys: Set<unknown>; readonly id: unknown }> | undefined;
-  /** The first of the uses that `#recentBytes` counts. */
+  /** The `order` of the first use that `#recentBytes` counts. */
   #recentOrder = 0;
   #recentBytes = 0;
-  /** The last write of each object, to any table. A row that was moved to another key has lost nothing. */
+  /** The last write of each object, to any table. A changed row that is stored under another key is not lost. */
   #lastWrites: Map<unknown, Use> | undefined;
   /** For each object in a row that was read and then stored, the `order` of that write. */
   #storedParts: Map<object, number> | undefined;
@@ -83,7 +83,7 @@ export class LostChanges implements RowObserver {
     return use;
   }
 
-  /** Lets go of the uses before the recent ones, and remembers only the keys whose changes still need a write. */
+  /** Drops the older uses. Of those, it remembers only the keys of rows that were changed and not yet stored. */
   #endOldWatches(): void {
     for (const [table, uses] of this.#uses) {
       const firstRecent = uses.findIndex(({ order }) => order >= this.#recentOrder);
@@ -118,10 +118,10 @@ export class LostChanges implements RowObserver {
     }
   }
 
-  /** A write settles all earlier uses of its key, so this goes backwards. */
+  /** True if a change was lost. Iterates backwards, because a write supersedes all earlier uses of its key. */
   #hasLoss(uses: readonly Use[]): boolean {
     let written: Set<unknown> | undefined;
-    /** A row under a key that was not read, such as an entry of a history, may share objects that go on changing. */
+    /** Rows changed after their write. That is a loss only if the key was read: a history entry may share objects. */
     let lostIfRead: Map<unknown, Use> | undefined;
     for (let at = uses.length - 1; at >= 0; at--) {
       const use = uses[at]!;
@@ -163,8 +163,8 @@ export function refuseLoss(state: object, table: object): void {
 }
 
 /**
- * A row such as `{ before: account }` contains parts of a row that was read. If that one is stored later, the changes
- * to those parts were meant for it, and are not lost.
+ * True if the row has changed since it was stored, ignoring nested objects that were stored again later. For example,
+ * `{ before: account }` shares `account`, and a later change to that is not lost if `account` is then stored.
  */
 export function hasOwnChange({ row, stored }: StoredRow, isStoredLater: (part: object) => boolean): boolean {
   const withOldParts = (value: unknown, old: unknown, levels: number): unknown => {
@@ -186,7 +186,7 @@ export function addParts(parts: Map<object, number>, value: unknown, storedAt: n
   for (const child of childrenOf(value)) addParts(parts, child, storedAt);
 }
 
-/** In the order of `fill`. */
+/** Returns the direct children of a value, in the order in which `fill` visits them. */
 function childrenOf(value: unknown): unknown[] {
   const children: unknown[] = [];
   const kind = isObject(value) ? kindOf(value) : undefined;
@@ -208,7 +208,7 @@ export function isStored({ row, stored }: StoredRow): boolean {
   return true;
 }
 
-/** The keys of a table have one type, so the text of an array meets no other key. */
+/** Returns a primitive that identifies a key. A table's keys have one type, so this cannot collide with a string. */
 export function idOf(key: Key): unknown {
   return typeof key === "object" ? JSON.stringify(key.map((part) => `${typeof part} ${part}`)) : key;
 }

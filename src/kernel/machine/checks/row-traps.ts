@@ -12,14 +12,14 @@ export interface TrapListener {
 
 type AnyTraps = RowTraps<TrapListener>;
 
-/** The owners of collections, dates and bytes. A proxy tells its owner through `probed`, which is cheaper. */
+/** The traps of each map, set, date and byte array. Proxies need no entry: `targetOf` finds their traps faster. */
 const owners: WeakMap<object, AnyTraps> = /* @__PURE__ */ new WeakMap();
 
-/** What the last `Object.isExtensible` has found behind a row's proxy. */
+/** Set by the `isExtensible` trap, which `targetOf` triggers in order to look behind a proxy. */
 let probedTraps: AnyTraps | undefined;
 let probedTarget: object | undefined;
 
-/** The traps of the row with which this object was decoded; `undefined` if that row has none. */
+/** Returns the traps of the row that this object is part of, or `undefined` if that row has no traps. */
 export function trapsOf<Listener extends TrapListener>(part: object): RowTraps<Listener> | undefined {
   return (targetOf(part) === part ? owners.get(part) : probedTraps) as RowTraps<Listener> | undefined;
 }
@@ -30,13 +30,13 @@ function targetOf(value: object): object {
   return probedTarget;
 }
 
-/** A handler's own proxy around a row passes the probe on, but may show other data. */
+/** Unwraps a row's proxy, but not a handler's own proxy around it, which may show different data. */
 function dataOf(value: object): object {
   const target = targetOf(value);
   return target !== value && probedTraps!.isProxyOf(value, target) ? target : value;
 }
 
-/** The same data for the codec, which is slow on proxies. It looks behind a row, and behind the fields of a spread. */
+/** Removes the proxy of a row, or those in the fields of `{ ...row }`, because encoding proxies is slow. */
 export function behindTraps(row: unknown): unknown {
   if (!isObject(row)) return row;
   const target = dataOf(row);
@@ -50,18 +50,18 @@ export function behindTraps(row: unknown): unknown {
 }
 
 /**
- * An object or array becomes a proxy when the handler takes it. Native functions refuse a proxy of a collection or a
- * date, so those stay real, and the methods that change them are replaced.
+ * Wraps each object or array in a proxy when the handler accesses it. Native functions reject a proxy of a map, set or
+ * date, so these stay real objects, and their mutating methods are overridden instead.
  */
 export class RowTraps<Listener extends TrapListener> implements ProxyHandler<object> {
   readonly listener: Listener;
   /** What the handler gets. */
   readonly row: object;
-  /** Whether the handler has taken bytes from the row. */
+  /** True if the handler can reach a byte array of the row. */
   hasBytes = false;
   /** Whether the handler has put an object into the row, which then may change without a trap. */
   hasForeignParts = false;
-  /** What the handler gets for each object that it has taken from the row, or put there. */
+  /** Maps each nested object that the handler has read or assigned to what the handler gets for it. */
   #taken: Map<object, object> | undefined;
 
   constructor(decoded: object, listener: Listener) {
@@ -69,7 +69,7 @@ export class RowTraps<Listener extends TrapListener> implements ProxyHandler<obj
     this.row = this.#trapped(decoded) as object;
   }
 
-  /** False for the proxies inside a collection, which are not remembered. */
+  /** True if `value` is this row's proxy for `target`. Proxies inside a map or set are not recorded, and give false. */
   isProxyOf(value: object, target: object): boolean {
     return value === this.row || this.#taken?.get(target) === value;
   }
@@ -84,7 +84,7 @@ export class RowTraps<Listener extends TrapListener> implements ProxyHandler<obj
   }
 
   set(target: object, key: string | symbol, value: unknown, receiver: unknown): boolean {
-    // The usual assignment skips the slow way through `defineProperty`.
+    // Only a new field or a foreign receiver takes the slow path through the `defineProperty` trap.
     if (!Object.hasOwn(target, key) || targetOf(Object(receiver)) !== target)
       return Reflect.set(target, key, value, receiver);
     this.#receive(value);
@@ -92,7 +92,7 @@ export class RowTraps<Listener extends TrapListener> implements ProxyHandler<obj
   }
 
   defineProperty(target: object, key: string | symbol, descriptor: PropertyDescriptor): boolean {
-    // A proxy may give a frozen field only as its target has it.
+    // A proxy must return exactly its target's value for a frozen field, so store the wrapped value first.
     if (descriptor.writable === false || descriptor.configurable === false) {
       if (Object.hasOwn(target, key)) this.set(target, key, this.get(target, key), target);
     }
@@ -170,7 +170,7 @@ function announcing(method: Method): Method {
   };
 }
 
-/** Fields that hide these methods of the prototype. Not every engine has each of them. */
+/** Returns descriptors that override these methods on an instance. Skips the methods that this engine lacks. */
 function hiding(prototype: object, names: readonly string[]): readonly (readonly [string, PropertyDescriptor])[] {
   return names
     .filter((name) => name in prototype)
@@ -186,7 +186,7 @@ const MAP_METHODS = /* @__PURE__ */ hiding(Map.prototype, [
 ]);
 const SET_METHODS = /* @__PURE__ */ hiding(Set.prototype, ["add", "delete", "clear"]);
 
-/** The real setters of dates, while they are replaced. There are too many to hide them on each date. */
+/** The original setters of `Date.prototype` while it is patched. There are too many to override on each date. */
 let dateSetters: { readonly prototype: object; readonly real: readonly (readonly [string, Method])[] } | undefined;
 
 function trapDateSetters(date: object): typeof dateSetters {
@@ -198,7 +198,7 @@ function trapDateSetters(date: object): typeof dateSetters {
   return { prototype, real };
 }
 
-/** The handler has returned. */
+/** Restores `Date.prototype`. Called when the handler has returned. */
 export function endTraps(): void {
   probedTraps = probedTarget = undefined;
   if (dateSetters === undefined) return;

@@ -4,8 +4,8 @@
  *
  * The first copies are retained, and compared when the handler returns. Doing that for a whole large table would
  * exhaust the heap, so later copies are proxies, which are retained only for a while after a write. The check misses
- * only a write that no proxy sees: to bytes that were taken before their copy was released, or by reflection, as with
- * `Map.prototype.set.call`.
+ * only a write that no proxy sees: to a byte array that the handler still has after its row was released, or by
+ * reflection, as with `Map.prototype.set.call`.
  * @module
  */
 
@@ -16,20 +16,20 @@ import { addParts, hasOwnChange, idOf, isStored, refuseLoss } from "./lost-chang
 import { behindTraps, RowTraps, type TrapListener, trapsOf } from "./row-traps.ts";
 
 /**
- * The first copies are ordinary objects, which are retained and compared at the end. Later ones have traps. These
- * limits decide what a command does, so they are part of the feature level.
+ * Copies up to this total size are ordinary objects, which are retained and compared at the end. Later copies are
+ * proxies. These limits decide whether a command fails, so changing one needs a new feature level.
  */
 const RETAINED_BYTES = 2 << 20;
 const COPY_BYTES = 64;
 /** A touched copy is compared and released once the handler has touched at least this many bytes of further rows. */
 const TOUCHED_BYTES = 1 << 20;
-/** Likewise, the watch of an object that was stored ends after this many bytes of further such objects. */
+/** A stored object is watched until the handler has stored at least this many bytes of further objects. */
 const STORED_BYTES = 1 << 20;
 
-/** Of more keys than this, the first and the latest are remembered. */
+/** Beyond this many keys, those in the middle are forgotten. */
 const MAX_READ_KEYS = 1 << 16;
 
-/** The keys that a handler has read from a table. Most handlers never ask for one, so they are indexed late. */
+/** The keys that a handler has read from a table. The set is built lazily, because most handlers never need it. */
 class ReadKeys {
   readonly #unindexed: Key[] = [];
   #ids: Set<unknown> | undefined;
@@ -49,28 +49,28 @@ class ReadKeys {
 
 /** What a handler has done to one table. */
 class TableUse {
-  /** `undefined` until the first read. Earlier writes can settle nothing, and are not noted. */
+  /** `undefined` until the first read. Earlier writes are not recorded, because they can affect no copy. */
   readKeys: ReadKeys | undefined;
-  /** For each key, the time of its last write. A write settles the changes to all earlier copies of its row. */
+  /** The time of each key's last write. A write *settles* all earlier copies of its row: they need no check. */
   readonly writtenAt: Map<unknown, number> = new Map();
   clearedAt = 0;
   /** For each key, how many released copies have a change that is not stored. */
   unstored: Map<unknown, number> | undefined;
 }
 
-/** An object that stands for a row: one that was read, or one that was stored under a key that was read. */
+/** A handler's copy of a row: an object that it has read, or that it has stored under a key that it has read. */
 class Copy implements TrapListener {
   readonly #touched: TouchedCopies;
   readonly table: TableUse;
   readonly key: Key;
   /** The object that the handler has. */
   row: object;
-  /** The object that was read, behind any traps. */
+  /** The decoded row without its proxy. */
   decoded: object | undefined;
   traps: RowTraps<Copy> | undefined;
   /** The bytes that the copy had when it was read, or last stored under any key. */
   stored: Packed;
-  /** The time of that read or write. Time counts the handler's reads and writes. */
+  /** The logical time of that read or write, which counts the handler's reads and writes. */
   at: number;
   wasStored = false;
   /** The generation of `TouchedCopies` that contains it; 0 if none does. */
@@ -120,7 +120,7 @@ class Copy implements TrapListener {
   }
 }
 
-/** Two generations of the copies with traps that may have changed. */
+/** The proxied copies that may have changed, in two generations, so that the older ones can be released. */
 class TouchedCopies {
   #older: Copy[] = [];
   #recent: Copy[] = [];
@@ -128,7 +128,7 @@ class TouchedCopies {
   #newestBytes = 0;
   /** The number of the recent generation. */
   #generation = 2;
-  /** Comparing a copy takes its bytes, which must not count as a touch. */
+  /** Comparing a copy reads its byte arrays, which must not count as a touch. */
   #isComparing = false;
 
   add(copy: Copy): void {
@@ -142,7 +142,7 @@ class TouchedCopies {
   /** The copy needs no comparison until it is touched again. */
   remove(copy: Copy): void {
     copy.generation = 0;
-    // Mostly it was touched last, and can then be collected at once.
+    // Usually the copy is the newest entry, so it can be removed and garbage-collected at once.
     if (this.#recent.at(-1) !== copy) return;
     this.#recent.pop();
     this.#recentBytes -= this.#newestBytes;
@@ -174,8 +174,8 @@ class TouchedCopies {
 }
 
 /**
- * Two generations of the objects that were stored and have no traps of their own, mostly because the handler has made
- * them. Only the last write of an object counts, since a loop may fill one object again for each row.
+ * Stored objects that are not proxies, usually because the handler created them, in two generations. Only an object's
+ * last write counts, because a loop may reuse one object for every row.
  */
 class StoredObjects {
   #older: Map<object, Copy> | undefined;
@@ -213,12 +213,10 @@ export class RowWatch implements RowObserver {
   readonly #touched: TouchedCopies = new TouchedCopies();
   readonly #storedObjects: StoredObjects = new StoredObjects();
   #time = 0;
-  /**
-   * For each object in a retained copy, the time at which that copy was last stored. Only a changed copy needs this.
-   */
+  /** For each object in a retained copy, the time at which that copy was last stored. Computed lazily. */
   #storedParts: Map<object, number> | undefined;
 
-  /** Whether further copies have traps, which `structuredClone` refuses. */
+  /** True once new copies are proxies, which `structuredClone` rejects. */
   get hasTraps(): boolean {
     return this.#retainedBytes >= RETAINED_BYTES;
   }
@@ -239,7 +237,7 @@ export class RowWatch implements RowObserver {
     if (this.#touched.isFull) this.#touched.releaseOlder(this.#isLost);
     copy.traps = new RowTraps(decoded, copy);
     copy.row = copy.traps.row;
-    // The row is a byte array or a collection, so no trap tells when the handler takes its bytes.
+    // The row is, or is a collection with, a byte array. No trap will report an access, so assume a change.
     if (copy.traps.hasBytes) copy.touch();
     return copy.row;
   }
@@ -259,7 +257,7 @@ export class RowWatch implements RowObserver {
     if (this.#retainedBytes >= RETAINED_BYTES / 16) this.#releaseIfSettled();
   }
 
-  /** A loop that replaces each row that it reads thus never pays for traps. */
+  /** Releases the last copy once its row is overwritten, so a loop that replaces each row never pays for proxies. */
   #releaseIfSettled(): void {
     const copy = this.#newestRetained;
     if (copy === undefined || copy.wasStored || !copy.isSettled) return;
@@ -279,7 +277,7 @@ export class RowWatch implements RowObserver {
       else if (!copy.traps.hasBytes) this.#touched.remove(copy);
     }
     const isWatched = copy?.table === table && copy.key === key && copy.traps?.hasForeignParts !== true;
-    // A row under a key that was not read, such as an entry of a history, may share objects that go on changing.
+    // Do not watch a row under a key that was never read: a history entry, say, may share objects that keep changing.
     if (isWatched || table.readKeys?.has(key) !== true) return this.#storedObjects.delete(row);
     const written = new Copy(this.#touched, table, storableKey(key), row, stored, at);
     written.wasStored = true;
@@ -331,7 +329,7 @@ export class RowWatch implements RowObserver {
   }
 }
 
-/** The handler may go on changing an array. */
+/** Copies an array key, because the handler may modify it later. */
 function storableKey(key: Key): Key {
   return typeof key === "object" ? key.slice() : key;
 }

@@ -11,7 +11,7 @@ import { isThenable } from "./thenable.ts";
 type Part = Readonly<Record<string, unknown>>;
 type Callback = (...given: unknown[]) => unknown;
 
-/** The fields in which a schema has other schemas, apart from `entries`. */
+/** The fields of a schema that contain nested schemas, apart from `entries`. */
 const STRUCTURE = ["item", "items", "key", "options", "pipe", "rest", "value", "wrapped"] as const;
 
 /** The field that has the user's function, by the type of the schema or action. */
@@ -33,7 +33,7 @@ export function isValibot(value: unknown): boolean {
   return isObject(value) && value["kind"] === "schema" && "~run" in value;
 }
 
-/** Whether a part is one of valibot's asynchronous ones. Lazy schemas are not entered. */
+/** True if any part of the schema is marked `async`. Does not look inside lazy schemas. */
 export function hasAsyncPart(schema: unknown): boolean {
   return hasPart(schema, withoutAsync, (part) => part["async"] === true);
 }
@@ -48,8 +48,8 @@ export function hasStatefulPattern(schema: unknown): boolean {
 }
 
 /**
- * `without` has the parts that are known to contain no wanted one, and gains those of each search that finds none. The
- * calls and versions of a machine share most of their parts.
+ * True if any nested part satisfies `isWanted`. `without` caches the parts that are known to contain no match, because
+ * the calls and versions of a machine share most of their parts.
  */
 function hasPart(schema: unknown, without: WeakSet<object>, isWanted: (part: Part) => boolean): boolean {
   const seen = new Set<object>();
@@ -82,12 +82,12 @@ export function knownSynchronous<Schema extends object>(schema: Schema): Schema 
   return schema;
 }
 
-/** Whether some input might reach a function of the user's, which could make a promise. */
+/** True if parsing might call a user's function, which could return a promise. */
 export function mayReachPromise(schema: unknown): boolean {
   return !isValibot(schema) || hasPart(schema, withoutFunctions, takesFunction);
 }
 
-/** These are the parameters for which valibot's manual allows a function. */
+/** True if the part has a user's function, in any parameter for which valibot's manual allows one. */
 function takesFunction(part: Part): boolean {
   const given = [part["default"], part["fallback"], part["message"], ...Object.values(Object(part["config"]))];
   return isProbed(part) || part["type"] === "raw_check" || given.some((value) => typeof value === "function");
@@ -120,7 +120,7 @@ function probeOf(part: unknown): unknown {
   return probes.get(part);
 }
 
-/** A probe must go on where the real parse does. A pipe also has the `fallback` of its first part, but ignores it. */
+/** Copies the part's `fallback` to the probe. A pipe inherits that field from its first part, but does not use it. */
 function withFallback(part: Part, probe: unknown): unknown {
   const own = part["fallback"];
   const isOwn = "fallback" in part && !(Array.isArray(part["pipe"]) && part["pipe"][0].fallback === own);
@@ -128,8 +128,8 @@ function withFallback(part: Part, probe: unknown): unknown {
 }
 
 /**
- * `forward`, `message`, `config`, `cache` and `fallback` copy a part, and give it a `~run` that is a closure over the
- * original. The `~run` from the part's own factory reads `this`. The factories need no other arguments than these.
+ * Returns a `~run` that reads `this`, and so works on a modified copy. `forward`, `message`, `config`, `cache` and
+ * `fallback` replace `~run` with a closure over the original part, so a fresh one is taken from the part's factory.
  */
 function unwrappedRun(part: Part): unknown {
   const made = unlessThrown(() => (part["reference"] as Callback)(part["wrapped"] ?? part["options"] ?? part["paths"]));
@@ -179,7 +179,7 @@ function isObject(value: unknown): value is Part {
   return typeof value === "object" && value !== null;
 }
 
-/** The fields of the object schema at a path through objects and arrays. There are none if the path meets a union. */
+/** Returns the field names of the object schema at `path`. Empty if the path leads through a union. */
 export function fieldsAt(schema: unknown, path: readonly string[]): string[] {
   const { wrapped, item, entries = {} } = Object(schema);
   if (wrapped !== undefined) return fieldsAt(wrapped, path);

@@ -7,15 +7,15 @@ import type { Gauge } from "../../protocol/gauge.ts";
 import type { Counted } from "../../protocol/machine-memory.ts";
 import type { StepContext } from "../definitions/definition.ts";
 
-/** All figures are upper estimates. The primary reads them after every entry, so none may take a loop. */
+/** All figures are upper estimates. The primary reads them after every entry, so they must take constant time. */
 export interface Account<State> {
-  /** False for a state that a borrowing machine has built itself. Such a state is measured. */
+  /** False if a user's machine reuses this `snapshot` on a state that it built itself. That state is measured. */
   readonly covers?: (state: State) => boolean;
-  /** The whole state, with its indexes and what `onTick` can free. */
+  /** The memory of the whole state, including its indexes and what `onTick` can free. */
   readonly bytes: (state: State) => number;
-  /** What counts towards the quota, if that is less than `bytes`, and how it divides. */
+  /** The part of `bytes` that counts towards the quota, by category. By default all of it counts. */
   readonly count?: (state: State) => Partial<Counted>;
-  /** What a refusal adds after "machine … takes …", if this machine is the largest. `gauges` are the machine's own. */
+  /** Advice for the quota error, used if this machine is the largest. `gauges` are this machine's gauges. */
   readonly advice?: (bytes: number, gauges: readonly Gauge[]) => string;
   /** Executes a tick that `Admitter.takeTick` has proposed. Every replica runs it at the same entry. */
   readonly onTick?: (state: State, body: object, ctx: StepContext) => void;
@@ -23,7 +23,7 @@ export interface Account<State> {
 
 type Snapshot<State> = (state: State) => Iterator<unknown>;
 
-/** The account travels with the `snapshot` function, so a machine that borrows one gets both. */
+/** Attaches the account to the `snapshot` function, so that a user's machine that reuses `snapshot` gets it too. */
 export function withAccount<State>(snapshot: Snapshot<State>, account: Account<NoInfer<State>>): Snapshot<State> {
   return Object.assign((state: State) => snapshot(state), { account });
 }

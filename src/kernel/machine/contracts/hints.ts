@@ -1,6 +1,6 @@
 /**
- * Defines `Hints`: what a built-in command can tell the primary about itself before it is appended, such as that it is
- * not urgent. Execution never depends on them, so they may change without a new machine version.
+ * Defines `Hints`: what a built-in command or query tells a node before it is executed, for example that it is not
+ * urgent. Execution never depends on hints, so they may change without a new machine version.
  * @module
  */
 
@@ -8,22 +8,22 @@ import type { CallAccess, Need, Reserve } from "../../protocol/access.ts";
 import type { SessionId } from "../../protocol/session.ts";
 import type { Command, CommandContext, Query, QueryContext } from "../definitions/definition.ts";
 
-/** The input is one that no schema has checked yet. */
+/** `input` is not yet validated. */
 export type Hint<State, Value> = (state: State, input: unknown, session: SessionId) => Value | undefined;
 
 /** A service may extend this with optional hints for its own `QuotaPolicy`, which `QuotaSource.hint` evaluates. */
 export interface Hints<State> {
-  /** Whether the command is not urgent, so that it can share a sync with the next command. */
+  /** True if the command is not urgent, so that it can wait and share a disk sync with the next command. */
   readonly canWait?: Hint<State, boolean>;
   /** See `MachineMemory.freeInSession`. */
   readonly freeInSession?: Hint<State, number>;
-  /** For a batch: about how much memory it adds beyond that of its input. */
+  /** For a batch command: an estimate of the bytes that it adds to the state, beyond the size of its input. */
   readonly overhead?: Hint<State, number>;
   /** See `CallAccess.reserve`. */
   readonly reserve?: Reserve;
-  /** See `CallAccess.additions`. The input is valid, and `needs` are the rights that it needs. */
+  /** See `CallAccess.additions`. `input` is already validated, and `needs` are the rights that the call requires. */
   readonly additions?: (input: unknown, needs: readonly Need[]) => CallAccess["additions"];
-  /** For a query. See `CallAccess.reads`. The input is valid. */
+  /** Only for queries; see `CallAccess.reads`. `input` is already validated. */
   readonly reads?: (input: unknown) => readonly string[];
 }
 

@@ -28,7 +28,7 @@ export interface Executor {
   apply(call: Call | undefined, session: SessionId, context: EntryContext): Applied;
   query(call: Call | undefined, request: QueryRequest): Uint8Array;
   access(kind: CallKind, call: Call | undefined): CallAccess;
-  /** The calls of machines that this call runs, or whose powers it uses. */
+  /** Returns the machine calls that this call executes or acts as. Usually that is only the call itself. */
   reaches(call: Call | undefined): readonly Reached[];
   refusal(call: Call | undefined): string | undefined;
   endSession(session: SessionId, isLost: boolean, context: EntryContext): readonly Notice[];
@@ -36,13 +36,12 @@ export interface Executor {
   outstanding(session: SessionId): readonly Uint8Array[];
 }
 
-/** The state and version of a running machine. */
 export interface Running<State = object> {
   readonly state: State;
   readonly version: number;
 }
 
-/** The last call that wraps another. Several steps in a row need it, and no handler gets it or can change it. */
+/** Caches the last decoded wrapper call, which is needed several times. No handler gets it, so none can change it. */
 let lastWrapper: { readonly bytes: Uint8Array; readonly call: Call } | undefined;
 
 /** `undefined` if the bytes are not a valid call. The log contains whatever clients sent. */

@@ -10,8 +10,8 @@ import type { SessionId } from "../../protocol/session.ts";
 import type { Command, CommandContext } from "../definitions/definition.ts";
 
 /**
- * Names a machine and the command whose handler carries its operations. So a user's extension takes part if it has kept
- * that handler, and no entry goes around a handler that the user has replaced.
+ * Names a machine, and the command whose handler has the operations attached. A user's machine that extends a built-in
+ * machine takes part only if it still uses that handler, so a replaced handler is never bypassed.
  */
 export interface Carrier<Operations> {
   readonly machine: string;
@@ -20,7 +20,7 @@ export interface Carrier<Operations> {
   readonly operations?: Operations;
 }
 
-/** `operations` gives what the machine offers, bound to its state. */
+/** Attaches `operations` to a command. It takes the machine's state, and returns the operations on that state. */
 export function withOperations<State, Input, Output, Parsed>(
   command: Command<State, Input, Output, Parsed>,
   operations: (state: State) => object,
@@ -29,7 +29,7 @@ export function withOperations<State, Input, Output, Parsed>(
   return Object.freeze(Object.assign(run, command, { operations }));
 }
 
-/** A running machine that takes part. It is valid for one log entry. */
+/** A running machine that takes part in an entry. The object is valid only during that entry. */
 export interface Participant<Operations> {
   readonly operations: Operations;
   /** Runs `change` as a step of this machine, and appends its notices to `notices`. */

@@ -1,8 +1,8 @@
 /**
  * Lets a built-in call change its behaviour without a new version of its machine
- * (docs/internals/machines.md#revisions-of-a-built-in-call). Users' machines that extend a built-in one have taken the
- * version numbers above it. So such a call has several *revisions*, and the cluster's feature level, its overall
- * version, selects one.
+ * (docs/internals/machines.md#revisions-of-a-built-in-call). The higher version numbers are not free, because users'
+ * machines that extend the built-in machine use them. So the call has several *revisions*, and the cluster's feature
+ * level (its overall version) selects one.
  * @module
  */
 import type { Parts, Revision } from "../definitions/parts.ts";
@@ -11,15 +11,15 @@ type CallsField = "commands" | "queries";
 type HandlerIn<Field extends CallsField> = Parts[Field][string];
 
 /**
- * A call with these revisions, oldest first. Before the first one's level the call is unknown, as it is to the nodes
- * of earlier releases. A user's code that calls the result directly gets the newest inherited revision.
+ * Builds a call from its revisions, oldest first. Below the first revision's feature level the call is unknown, as it
+ * is on older nodes. Calling the result directly runs the newest revision that has `isInherited`.
  */
 export function revised<Call extends (...args: never[]) => unknown>(revisions: readonly Revision<Call>[]): Call {
   const { handler } = revisions.findLast(({ isInherited }) => isInherited) ?? revisions[0]!;
   return Object.freeze(Object.assign(handler.bind(undefined), handler, { revisions })) as unknown as Call;
 }
 
-/** The handler that runs a call in a cluster with these feature levels; `undefined` if the call is unknown there. */
+/** Returns the call's handler at the cluster's feature level, or `undefined` if the call is unknown at that level. */
 export function handlerOf<Field extends CallsField>(
   parts: Parts,
   field: Field,
@@ -31,7 +31,7 @@ export function handlerOf<Field extends CallsField>(
   return revisionsIn(parts, call).findLast(({ since }) => since === undefined || hasLevel(since))?.handler;
 }
 
-/** The handlers that run a call at some feature level, oldest first; none if the machine lacks the call. */
+/** Returns the call's handlers for all feature levels, oldest first. Empty if the machine lacks the call. */
 export function handlersOf<Field extends CallsField>(parts: Parts, field: Field, name: string): HandlerIn<Field>[] {
   if (!Object.hasOwn(parts[field], name)) return [];
   const call = parts[field][name] as HandlerIn<Field>;

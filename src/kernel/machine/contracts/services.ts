@@ -15,8 +15,8 @@ import type { Participants } from "./participants.ts";
 
 export interface Services {
   /**
-   * Stands in front of all machines, and executes the system machine's calls. `own` returns `undefined` until the
-   * cluster runs the system machine.
+   * Wraps the executor of all machines, and executes the system machine's calls itself. `own` returns the system
+   * machine, or `undefined` if the cluster does not run it yet.
    */
   readonly intercept: (inner: Executor & Participants, own: () => Running | undefined) => Executor;
   /** The commands that `intercept` executes, by name. */
@@ -27,7 +27,7 @@ export interface Services {
 }
 
 export interface SystemCommand extends Hints<object> {
-  /** Whether the `body` of its input, if that is bytes, is a further command that it executes. */
+  /** True if the command executes another command, whose bytes are in the field `body` of its input. */
   readonly wraps?: true;
   readonly endsSessions?: true;
 }
@@ -42,13 +42,13 @@ export interface QuotaSource extends QuotaDeclarations {
     readonly account: Account<object> | undefined;
     readonly state: object;
   }[];
-  /** The command that a command of the system machine wraps; any other command itself. */
+  /** Returns the inner command if this is a wrapper (see `SystemCommand.wraps`), and otherwise the command itself. */
   unwrapped(command: Uint8Array): Uint8Array;
-  /** Evaluates the hint that `pick` chooses among those of the command's handler. */
+  /** Evaluates one hint of the command's handler. `pick` selects the hint. */
   hint<Value>(command: Uint8Array, pick: PickHint<Value>, session?: SessionId): Value | undefined;
 }
 
-/** Serves the machines whose definition has `queues`. */
+/** Implements `ctx.addJob` for the machines whose definition has `queues`. */
 export interface Outboxes {
   open(machines: Participants, queues: readonly string[], step: OutboxStep): Outbox;
   /** Whether a new job would find any of these queues full. */
@@ -58,24 +58,24 @@ export interface Outboxes {
 }
 
 /**
- * What a full queue does to a step. A `command` gets an error. An `undoableTick` is refused as a whole, and a
- * `lastingTick` adds its jobs all the same, because it would keep its changes and lose its jobs. A `postponedTick`, of the
- * feature levels before `triedTicks`, does not run while any of its machine's queues is full.
+ * What happens if a step adds a job to a full queue. A `command` gets an error, and an `undoableTick` is rolled back. A
+ * `lastingTick` cannot be rolled back, so its jobs are added anyway. A `postponedTick` (used below the feature level
+ * `triedTicks`) does not run at all while any of its machine's queues is full.
  */
 export type OutboxStep = "command" | "undoableTick" | "lastingTick" | "postponedTick";
 
 /** Collects the calls of `ctx.addJob` in one step. */
 export interface Outbox {
-  /** Whether the step runs even at the quota. */
+  /** True if the step is allowed even when the memory quota is exhausted. */
   passesQuota: boolean;
   /** What the step has added so far; `undefined` if nothing. */
   readonly additions: CallAccess["additions"];
-  /** Set once a tick has met a full queue. It tells whether that queue is still full, also after the step. */
+  /** Set if a tick found a queue full. Returns whether that queue is still full, and stays valid after the step. */
   readonly isStillFull: (() => boolean) | undefined;
-  /** Whether the step must be undone for that, even if its handler has caught the error. */
+  /** True if the step must be rolled back because of a full queue, even if its handler caught the error. */
   readonly isRefused: boolean;
-  /** Changes no state. A limit throws `MachineError`; any other error is a mistake in the machine. */
+  /** Buffers a job. Throws `MachineError` if a limit is exceeded; any other error is a bug in the calling machine. */
   add(queue: string, data: unknown, options: object | undefined): void;
-  /** Stores the additions of a step that has succeeded. Returns the step's `own` notices, and those that this causes. */
+  /** Stores the jobs of a successful step. Returns the step's `own` notices plus any that the new jobs cause. */
   insert(context: EntryContext, own: readonly Notice[]): readonly Notice[];
 }

@@ -18,20 +18,20 @@ export type CallKind = "command" | "query";
 /** Schema libraries quote the input in their messages, and a refusal must fit in one short message. */
 const MAX_ISSUE_LENGTH = 1000;
 
-/** What a call needs when it declares no names. */
+/** The default for a call that declares no `names`: it needs the right to the whole machine. */
 function wholeMachine(kind: CallKind, machine: string): CallAccess {
   return { needs: [{ ...EVERY_NAME, machine, mode: modeOf(kind) }], grows: kind === "command" };
 }
 
-/** What `accessOf` needs to know of a user's machine. */
+/** Passed to `accessOf` only for a user's machine. */
 export interface UsersCalls {
-  /** Takes the exception of a call's schema or declaration. */
+  /** Called when a call's schema, `names` or `grows` throws. */
   declarationFailed(where: string, error: unknown): void;
 }
 
 /**
- * An upgrade may be executed between this check and the call, so the call needs what any of `versions` asks for.
- * Never throws.
+ * Returns the combined requirements of all `versions`, because an upgrade may be executed between this check and the
+ * call. Never throws.
  */
 export function accessOf(kind: CallKind, call: Call, versions: readonly Parts[], users?: UsersCalls): CallAccess {
   const each = versions.map((parts) => {
@@ -63,7 +63,7 @@ function combined(kind: CallKind, { machine }: Call, each: readonly (CallAccess 
   };
 }
 
-/** Revisions that accept the input declare the same. If none accepts it, the newest one says why. */
+/** Uses the newest revision that accepts the input, as they all declare the same; else the newest one's refusal. */
 function declaredByAny(
   kind: CallKind,
   call: Call,
@@ -92,7 +92,7 @@ function declared(kind: CallKind, call: Call, handler: Handler<never>, users: Us
     }
     part = "names";
     let needs = names === undefined ? whole.needs : needsOf(kind, machine, names(parsed.value));
-    // A borrowed command without names, such as the release of a lock, changes only what its session holds.
+    // A user's command with no names still needs some write right. A built-in one changes only what its session holds.
     if (needs.length === 0 && kind === "command" && users !== undefined && !isBuiltInCall(handler))
       needs = [{ ...EVERY_NAME, machine, mode: "write", isAnyName: true }];
     part = "grows";
@@ -114,7 +114,7 @@ function declared(kind: CallKind, call: Call, handler: Handler<never>, users: Us
 function needsOf(kind: CallKind, machine: string, names: readonly Touched[]): Need[] {
   if (!Array.isArray(names)) throw new TypeError(`names must return an array, not ${kindOf(names)}`);
   const needs: Need[] = [];
-  // `map` would pass over a hole.
+  // Not `map`, which would skip an empty slot instead of rejecting it.
   for (const touched of names) needs.push(needOf(kind, machine, touched));
   return needs;
 }
@@ -140,8 +140,8 @@ function modeOf(kind: CallKind): "read" | "write" {
 const UNRESTRICTED: readonly NamePattern[] = Object.freeze([Object.freeze({ ...EVERY_NAME })]);
 
 /**
- * `onTimeRead` tells a subscription that its result can change without a log entry, and
- * `onRightsRead` that it depends on the caller.
+ * Builds a query's `ctx`. `onTimeRead` is called when the query reads the time, so its result can change without a log
+ * entry. `onRightsRead` is called when it reads the caller's rights, so its result depends on the caller.
  */
 export function queryContext(
   now: number,

@@ -11,18 +11,18 @@ import type { Allow, AnyMachine } from "./definition.ts";
 type Version = Pick<AnyMachine, "commands" | "queries" | "previous">;
 type HandlerFunction<Context> = (state: never, input: never, ctx: Context) => unknown;
 
-/** Replies are hashed, so this text is part of the format. */
+/** Replicas compare hashes of replies, so this text cannot change. */
 const REFUSED = "the function in allow does not let this user make the call";
 
 const declaring: WeakMap<Version, boolean> = new WeakMap();
 
 /**
- * The unguarded handler of each call that has `allow`. A property of the call would be copied into a user's wrapper of
- * it, and the runner would then skip that wrapper.
+ * Maps each call with `allow` to its handler without the check. This is not a property of the call, because a user's
+ * wrapper could copy the property, and the runner would then bypass the wrapper.
  */
 const handlers: WeakMap<object, object> = new WeakMap();
 
-/** Whether a call of this version or an earlier one has `allow`. A later version cannot open the machine by omission. */
+/** True if any call of this or an earlier version has `allow`, so omitting it later cannot remove the protection. */
 export function declaresAllow(version: Version): boolean {
   return declaring.getOrInsertComputed(
     version,
@@ -32,7 +32,7 @@ export function declaresAllow(version: Version): boolean {
   );
 }
 
-/** `undefined` if the version has no such call. In a machine that declares `allow`, only borrowed calls lack it. */
+/** Returns who may make the call, if it exists. Once a machine uses `allow`, built-in calls default to "server". */
 export function audienceOf(version: Version, name: string): Audience | undefined {
   const calls = Object.hasOwn(version.commands, name) ? version.commands : version.queries;
   if (!Object.hasOwn(calls, name)) return undefined;
@@ -40,7 +40,7 @@ export function audienceOf(version: Version, name: string): Audience | undefined
   return typeof allow === "function" ? "user" : allow;
 }
 
-/** Whether the rule is checked again when the call runs. */
+/** True if the rule admits only users. Such a rule is checked again when the call is executed. */
 export function isForUsers(
   allow: Allow<never, never> | undefined,
 ): allow is Exclude<Allow<never, never>, "anyone" | "server"> {
@@ -48,8 +48,8 @@ export function isForUsers(
 }
 
 /**
- * `subject` is passed apart from `ctx`, so that the users of a live query share its executions unless the function
- * reads it.
+ * Checks `allow` for a user. `subject` is a separate parameter because reading `ctx.subject` would stop different users
+ * from sharing one execution of a live query.
  * @throws {ViewstampError} `NotAllowed`, or what the function throws
  */
 export function checkUser(
@@ -65,7 +65,7 @@ export function checkUser(
   if (verdict !== true) throw new ViewstampError("NotAllowed", REFUSED);
 }
 
-/** A function that runs `handler` behind `allow`, for a test or another handler that calls it directly. */
+/** Wraps `handler` so that `allow` is also checked when a test or another handler calls it directly. */
 export function behindAllow<Context extends { readonly subject?: string | undefined }>(
   handler: HandlerFunction<Context>,
   allow: Allow<never, never> | undefined,
@@ -79,7 +79,7 @@ export function behindAllow<Context extends { readonly subject?: string | undefi
   return checked;
 }
 
-/** What to run after `checkUser`, so that the rule does not run twice. */
+/** Returns the handler without its `allow` check, for a caller that has already called `checkUser`. */
 export function afterAllow<Call extends object>(call: Call): Call {
   return (handlers.get(call) ?? call) as Call;
 }

@@ -1,7 +1,7 @@
 /**
  * Lets a user's machine reuse parts of a built-in one, as in `previous: kv` or `...kv.commands`, and pins those parts
  * to a fixed built-in version (docs/guides/state-machines.md). A new release may change the built-in machine. The
- * user's version number does not change with it, so its behaviour and snapshot format must not either.
+ * user's version number does not change with it, so that machine must behave and be stored as before.
  * @module
  */
 
@@ -28,7 +28,7 @@ const calls: WeakSet<object> = new WeakSet();
 /** Maps each user's machine that was written for a built-in version older than `Origin.inherited` to that version. */
 const pinned: WeakMap<object, Parts> = new WeakMap();
 
-/** Adds parts that are not enumerable, so that no user's machine inherits them. */
+/** Adds `own` as non-enumerable properties, so that a user's spread of the machine does not copy them. */
 export function withOwnParts<Machine extends AnyMachine>(machine: Machine, own: OwnParts): Machine {
   const descriptors = Object.fromEntries(
     Object.entries({ ...own, hasOwnParts: true }).map(([name, value]) => [name, { value }]),
@@ -61,12 +61,12 @@ export function isBuiltIn(machine: AnyMachine): boolean {
   return origins.has(machine);
 }
 
-/** Whether releases add versions to this machine. They cannot once users' machines inherit its newest version. */
+/** True if later releases may add versions to this built-in machine. False if users inherit its newest version. */
 export function getsVersions(machine: AnyMachine): boolean {
   return machine.version > (origins.get(machine)?.inherited.version ?? machine.version);
 }
 
-/** Calls `define` with a copy of the definition in which each borrowed part is that of the right built-in version. */
+/** Calls `define` with a copy of the definition whose reused built-in parts are replaced by their pinned versions. */
 export function withInheritedParts(definition: Fields, define: (resolved: Fields) => AnyMachine): AnyMachine {
   const base = pinnedBase(definition);
   const resolve = (part: unknown): unknown => {
@@ -85,7 +85,7 @@ export function withInheritedParts(definition: Fields, define: (resolved: Fields
     return resolved;
   };
   const resolved: Record<string | symbol, unknown> = { ...resolveAll(definition) };
-  // Such a `previous` was written out, even if it resolves to the one that a spread would have inherited.
+  // The user wrote this `previous` explicitly, so it must not be mistaken for a `previous` copied by a spread.
   if (resolved["previous"] !== definition["previous"]) delete resolved[LINEAGE];
   for (const kind of ["commands", "queries"]) {
     const calls = resolved[kind];
@@ -98,8 +98,8 @@ export function withInheritedParts(definition: Fields, define: (resolved: Fields
 }
 
 /**
- * A user's version 2 with `previous: kv` must have been written when `kv` was at version 1. Its later versions borrow
- * from version 1 too.
+ * Returns the built-in version that a user's machine was written for. For example, a version 2 with `previous: kv` was
+ * written when `kv` was at version 1, so it and its successors use the parts of that version.
  */
 function pinnedBase({ previous, version }: Fields): Parts | undefined {
   const inherited = origins.get(previous as object)?.inherited;

@@ -12,7 +12,7 @@ import type { AnyMachine, VersionedInput } from "./definition.ts";
 type Versioned = Pick<AnyMachine, "version"> &
   Partial<Pick<AnyMachine, "since" | "commands" | "queries" | "previous" | "migrate" | "client">>;
 
-/** Whether the definition also runs older versions. */
+/** True if the definition has a `since` below its `version`, and so also runs older versions. */
 export function isEdited({ version, since = version }: Pick<AnyMachine, "version" | "since">): boolean {
   return since < version;
 }
@@ -27,7 +27,7 @@ export function versionedInput(machine: Versioned, name: string, given: unknown)
   return { version: lowest.since ?? lowest.version, input };
 }
 
-/** The lowest version that executes any call; 0 if there is no call, or if `lowestVersion` needs the input to tell. */
+/** Returns the lowest version that any call needs; 0 if there are no calls, or if that depends on the input. */
 export function lowestCallVersion(machine: AnyMachine): number {
   const names = Object.keys({ ...machine.commands, ...machine.queries });
   const versions = unlessThrown(() => names.map((name) => versionedInput(machine, name, undefined).version)) ?? [];
@@ -35,8 +35,8 @@ export function lowestCallVersion(machine: AnyMachine): number {
 }
 
 /**
- * Compares objects, because equal source text may close over different values. A `migrate` that converts the state, say
- * from euros to cents, may change what any call means.
+ * True if the call is the same as in `previous`. Compares by identity, because equal source text may close over
+ * different values. A `migrate` that converts the state, say from euros to cents, counts as changing every call.
  */
 export function isUnchanged({ commands, queries, previous, migrate }: Versioned, name: string): boolean {
   return (
@@ -51,8 +51,8 @@ export function isUnchanged({ commands, queries, previous, migrate }: Versioned,
 const IDENTITY = /^(?:[\w$]*\()?([\w$]+)\)?(?:=>\1|(?:=>)?\{return\1;?\})$/;
 
 /**
- * Reads the source, because a client has no state on which to try it. A wrong `false` only refuses calls until the
- * switch.
+ * True if `migrate` returns its argument. Inspects the source text, because a client has no state to call it with. A
+ * false negative is safe: calls are merely refused until the upgrade.
  */
 export function isIdentity(migrate: unknown): boolean {
   return Object(migrate).keepsState ?? IDENTITY.test(String(migrate).replace(/\s/g, ""));

@@ -10,7 +10,7 @@
  */
 export type Carried<Value> = [WithoutBuffers<Value>] extends [Value] ? Value : WithoutBuffers<Value>;
 
-/** A `Buffer` is recognized by a method, so that programs need no types of Node. */
+/** Detects a `Buffer` by its method `readUInt8`, so that users need not install `@types/node`. */
 type WithoutBuffers<Value> = Value extends { readonly readUInt8: unknown } & Uint8Array<infer Memory>
   ? Uint8Array<Memory>
   : Value extends string | number | bigint | boolean | Uint8Array | Date | ((...args: never) => unknown)
@@ -29,7 +29,7 @@ type WithoutBuffers<Value> = Value extends { readonly readUInt8: unknown } & Uin
             ? { [Name in keyof Value]: WithoutBuffers<Value[Name]> }
             : Value;
 
-/** A mapped array is expanded at once, which never ends for a recursive type. So only tuples are mapped. */
+/** Only tuples use a mapped type. TypeScript expands a mapped array eagerly, which never ends on a recursive type. */
 type ItemsWithoutBuffers<Items extends readonly unknown[]> = Items[number][] extends Items
   ? Items extends unknown[]
     ? WithoutBuffers<Items[number]>[]
@@ -37,7 +37,7 @@ type ItemsWithoutBuffers<Items extends readonly unknown[]> = Items[number][] ext
   : { [Index in keyof Items]: WithoutBuffers<Items[Index]> };
 
 /**
- * No value has this type unless `Value` is known to contain a `Buffer`, so a generic one never does.
+ * `unknown` if `Value` is known to contain a `Buffer`. Otherwise, also for a generic `Value`, no value has this type.
  * @internal
  */
 export type IfBuffersIn<Value> = [WithoutBuffers<Value>] extends [Value] ? never : unknown;

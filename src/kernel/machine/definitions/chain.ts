@@ -11,7 +11,7 @@ export function definitionsOf(machine: AnyMachine): AnyMachine[] {
   return [...(machine.previous === undefined ? [] : definitionsOf(machine.previous)), machine];
 }
 
-/** The versions of a machine, oldest first. A definition with `since` gives several, and `migrate` leads to the first. */
+/** Returns all versions, oldest first. A definition with `since` gives several; only the first has `migrate`. */
 export function chainOf(machine: AnyMachine): Parts[] {
   return (definitionsOf(machine) as unknown as Parts[]).flatMap((parts): Parts | Parts[] => {
     const { version: writtenFor, since = writtenFor } = parts;
@@ -22,7 +22,7 @@ export function chainOf(machine: AnyMachine): Parts[] {
   });
 }
 
-/** Whether this version runs on the definition of a later one. */
+/** True if this version is run by the code of a later version, whose `since` includes it. */
 export function standsIn({ version, writtenFor = version }: Parts): boolean {
   return version < writtenFor;
 }

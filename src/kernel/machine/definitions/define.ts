@@ -194,7 +194,7 @@ export function defineMachine<
   return withInheritedParts(given, frozenMachine) as Machine<Name, State, Commands, Queries, Notice>;
 }
 
-/** Jobs have dates, so a machine that adds them must wait for the calendar as the jobs machine does. */
+/** `queues` implies `calendar: true`, because jobs are scheduled by date. */
 function withQueues(definition: Unchecked): Unchecked {
   const { name, queues, calendar = true } = definition;
   if (queues === undefined) return definition;
@@ -205,7 +205,7 @@ function withQueues(definition: Unchecked): Unchecked {
   return { ...definition, calendar, queues: Object.freeze([...new Set(queues)]) };
 }
 
-/** Only a definition that spreads a machine has `kind`. */
+/** Handles a definition that spreads another machine, which shows in the copied field `kind`. */
 function withSpreadResolved({ [LINEAGE]: _, ...definition }: Unchecked & { [LINEAGE]?: unknown }): Unchecked {
   const { kind, ...rest } = definition;
   if (kind !== "machine") return definition;
@@ -219,7 +219,7 @@ function frozenMachine(given: Unchecked): AnyMachine {
   const [commands, queries] = ["commands", "queries"].map((kind) => Object.freeze({ ...(definition[kind] as object) }));
   const machine = { ...definition, kind: "machine", commands, queries } as AnyMachine;
   checkAllowEverywhere(machine);
-  // A spread may change the shape of the state, so it must not claim the old data.
+  // A spread must not copy `since`, because the new version may no longer be able to read the old data.
   if (machine.since !== undefined) Object.defineProperty(machine, "since", { enumerable: false });
   if (machine.previous === undefined) return Object.freeze(machine);
   const mistake = spreadMistake(withLineage(machine, given));
@@ -288,7 +288,7 @@ function checkedDeclaration(kind: "command" | "query", declaration: unknown): Co
   demand(isRecord(declaration), usage);
   for (const field of Object.keys(declaration)) demand(known.includes(field), `${usage}, but it has "${field}"`);
   const { allow, names, grows } = declaration;
-  // An `undefined` may be a rule that a circular import has not defined yet.
+  // Reject an explicit `allow: undefined`: it may be a rule that a circular import has not initialised yet.
   demand(
     !("allow" in declaration) || typeof allow === "function" || ["anyone", "user", "server"].includes(allow as string),
     'allow must be "anyone", "user", "server", or a function (state, input, ctx) that returns true',
@@ -398,7 +398,7 @@ function checkKind(of: string, kind: "command" | "query", calls: Unchecked): voi
   }
 }
 
-/** Nodes list their versions in each handshake. */
+/** The most that `since` may be below `version`. Nodes list all their versions in each handshake. */
 const MAX_EDITS = 1000;
 
 function checkPrevious(of: string, { name, version, since = version, previous }: Unchecked): void {
@@ -415,14 +415,14 @@ function checkPrevious(of: string, { name, version, since = version, previous }:
   );
 }
 
-/** The hooks that a version can forget without any call failing, and what it then has to repeat. */
+/** Hooks whose accidental omission from a new version would fail no call, each with its error text. */
 const silentHooks = {
   tick: "nothing would expire or come due. Repeat tick and its deadline",
   sessionEnded: "what ended sessions held would stay held. Repeat sessionEnded",
   notices: "clients would miss notices after a reconnect. Repeat notices",
 } as const;
 
-/** A version without commands retires its machine. */
+/** Refuses a version that drops a hook by accident. A version without commands is exempt: it retires the machine. */
 function checkHooksKept(machine: AnyMachine, previous: AnyMachine): void {
   if (Object.keys(machine.commands).length === 0) return;
   for (const [hook, remedy] of Object.entries(silentHooks)) {

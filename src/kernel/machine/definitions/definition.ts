@@ -87,8 +87,8 @@ export interface CommandContext extends StepContext {
   /**
    * The subject of the caller's verified credential, or the `subject` that a caller with every right has passed. It is
    * the same on every replica. It is `undefined` for a visitor, for a caller without a credential, and for a handle of
-   * `open` that has the secret or the directory. So a missing subject proves nothing: keep a call for the server with
-   * `allow: "server"`.
+   * `open` that has the secret or the directory. So a missing subject does not identify the server; restrict a call to
+   * the server with `allow: "server"`.
    *
    * The subject is stored in the log, so a replay gets the same one. A command from `job.call` has the worker's
    * subject, unless the call passes `subject`. On a node without a secret, credentials give no subject.
@@ -97,7 +97,7 @@ export interface CommandContext extends StepContext {
 }
 
 /**
- * What the context of a command or tick has besides. It is a type of its own, so that a test's context may omit it. To
+ * Adds `addJob` to the context of a command or tick. It is a separate type, so that a test's context may omit it. To
  * have queues and data checked, annotate the parameter: `ctx: CommandContext & JobAdder<Queues>`.
  *
  * In a tick, write `StepContext & JobAdder<Queues>`. If you give `open` the types of your queues, TypeScript stops
@@ -110,9 +110,9 @@ export interface JobAdder<Queues extends object = any> {
    * options are those of `jobs.add`.
    *
    * A tick gets none of the errors below. If it adds to a full queue, this call throws, the whole tick is undone, and
-   * the cluster calls `tick` again when there is room. With an own `snapshot`, that tick passes the limit instead, and
-   * the next one waits. A tick that finds room can add jobs even beyond the quota, so add at most 10,000 in one call.
-   * If more remain, leave the deadline as it is, and the cluster calls `tick` again at once.
+   * the cluster calls `tick` again when there is room. In a machine with its own `snapshot`, that tick exceeds the
+   * limit instead, and the next tick waits. A tick that finds room can add jobs even beyond the quota, so add at most
+   * 10,000 in one call. If more remain, leave the deadline as it is, and the cluster calls `tick` again at once.
    * @throws {MachineError} in a command: `TooManyJobs` if the command's jobs are too many or too large; `QueueFull` if
    * the queue was at its `maxWaiting` when the command began; `BacklogFull` if the command has `grows: false` and the
    * machine's queues have too many unfinished jobs
@@ -184,13 +184,13 @@ export type Touched =
   | { readonly prefix: string; readonly mode?: "read" | "write" }
   | { readonly admin: true };
 
-/** What the context of a call has for certain if only users may make the call. */
+/** The context of a call that only users may make, in which `subject` is always set. */
 export interface UserContext {
   /** The caller's subject; see `CommandContext`. */
   readonly subject: string;
 }
 
-/** What a node gives every handler besides. It is a type of its own, so that a test's context may omit it. */
+/** Adds `version` to every handler's context. It is a separate type, so that a test's context may omit it. */
 export interface VersionContext {
   /**
    * The version of the machine that runs. In a definition with `since`, it is lower than the definition's `version`
@@ -206,7 +206,7 @@ export interface AllowContext extends UserContext, Partial<VersionContext>, Pick
 export type Allow<State, Parsed> =
   "anyone" | "user" | "server" | ((state: State, input: Parsed, ctx: AllowContext & VersionContext) => boolean);
 
-/** The part of a declaration that promises its handler a subject. */
+/** A declaration whose `allow` admits only users, which guarantees that the handler has `ctx.subject`. */
 export interface ForUsers<State, Parsed> {
   /** `"user"`, or a function. */
   readonly allow: Exclude<Allow<State, Parsed>, "anyone" | "server">;
@@ -227,8 +227,8 @@ export interface QueryDeclaration<Parsed, State = unknown> {
    */
   readonly allow?: Allow<State, Parsed>;
   /**
-   * The names that the call touches, which are checked against the caller's credential. With an empty list, any
-   * authenticated client may make a query, and any client that may write some name of the machine a command.
+   * The names that the call touches, which are checked against the caller's credential. With an empty list, a query
+   * needs only authentication, and a command needs the right to write at least one name of the machine.
    *
    * Nothing checks that the handler uses only these names, so list everything that the call changes or returns.
    *

@@ -50,7 +50,7 @@ export interface Refused<Why extends string> {
   readonly "refused, because": Why;
 }
 
-/** Whether a string is an identifier. `Digit` is empty for the first character, which must not be a digit. */
+/** Whether a string is an identifier. `Digit` is `never` for the first character, which must not be a digit. */
 export type IsIdentifier<Text extends string, Digit extends string = never> = Text extends `${infer Head}${infer Rest}`
   ? Lowercase<Head> extends
       | ("a" | "b" | "c" | "d" | "e" | "f" | "g" | "h" | "i" | "j" | "k" | "l" | "m" | "n" | "o" | "p" | "q" | "r")

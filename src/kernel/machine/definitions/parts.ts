@@ -47,7 +47,7 @@ export interface MachineHooks {
    */
   readonly maxReplyBytes?: number;
   /**
-   * This node's quota. It limits only what is allocated ahead of its use, so replicas may differ in it.
+   * This node's memory quota. Here it limits only work done in advance, so it may differ between replicas.
    * @default none
    */
   readonly maxStateBytes?: number | undefined;
@@ -72,8 +72,8 @@ export interface Revision<Call> {
   /** For input that an earlier revision accepts too, it must declare the same `names` and `grows`. */
   readonly handler: Call;
   /**
-   * Whether the revision also runs in a user's machine that has borrowed the call. That is safe only if it accepts more
-   * input and changes nothing else, because the user's machine gets no new version.
+   * True if the revision also applies to a user's machine that reuses the call. That machine gets no new version, so
+   * this is safe only if the revision accepts more input and changes nothing else.
    */
   readonly isInherited: boolean;
 }
@@ -93,7 +93,7 @@ type Typed =
   | "migrate";
 
 export interface EncodedRestoration extends StateRestoration<object> {
-  /** Takes the place of `chunk`, and gets the value as it is encoded. */
+  /** If present, it is called instead of `chunk`, with the value still encoded. */
   encodedChunk?(bytes: Uint8Array): void;
   /** See `Restoration.rebuild`. */
   rebuild?(): boolean;
@@ -101,24 +101,24 @@ export interface EncodedRestoration extends StateRestoration<object> {
 
 /** What only a built-in machine has; see `withOwnParts`. */
 export interface OwnParts {
-  /** Tells the machine of the downtime that the cluster has proved. */
+  /** Called with downtime that a host's uptime has confirmed, and that `ctx.now` did not count. */
   readonly countDowntime?: (state: object, ms: number, reading: UptimeReading | undefined) => void;
-  /** Tells the machine of the further downtime that only the agreed date shows, from the feature level `since` on. */
+  /** From feature level `since`, `count` is called with any further downtime that only the wall clocks show. */
   readonly unproved?: { readonly since: number; readonly count: (state: object, ms: number) => void };
-  /** Takes the place of `restore` for a snapshot's bytes, and builds the same state faster. */
+  /** A faster alternative to `restore`, which builds the same state directly from the encoded values. */
   readonly restoreEncoded?: () => Required<Omit<EncodedRestoration, "rebuild">>;
   /** At most one machine has this; see `MachineUpdates.history`. */
   readonly historyOf?: (state: object) => WatchHistory;
   /** See `MachineBuild.knownFaults`. */
   readonly knownFault?: string;
-  /** What clients go by, in place of the machine. */
+  /** The signature that clients use instead of this definition. */
   readonly signature?: Signature;
 }
 
 export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
-  /** This is the built-in machine itself, and not a machine that has borrowed its parts. */
+  /** True for the built-in machine itself, and absent from a user's machine that reuses its parts. */
   readonly hasOwnParts?: true;
-  /** Set for each version of a definition with `since`: the version that the definition itself has. */
+  /** Only in a definition with `since`: the `version` that it declares, which may be above this `version`. */
   readonly writtenFor?: number;
   readonly commands: Readonly<Record<string, Handler<CommandContext>>>;
   readonly queries: Readonly<Record<string, Handler<QueryContext>>>;
@@ -136,6 +136,6 @@ export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
   readonly migrate?: (state: object) => object;
   /** See `MachineChecks`. Never throws. */
   readonly checkFields?: (state: object) => void;
-  /** Likewise. */
+  /** See `MachineChecks`. Never throws. */
   readonly checkState?: (state: object, origin: "init" | "migrate") => void;
 }

@@ -13,9 +13,9 @@ export interface Signature extends Pick<AnyMachine, "name" | "version" | "client
   readonly queries: Calls;
   /** See `OwnParts`. */
   readonly signature?: Signature;
-  /** Returns the calls of a client that replace its plain ones. The second parameter is a `ClientCore`. */
+  /** Returns methods that replace the client's default methods for these calls. `core` is a `ClientCore`. */
   readonly wrapCalls?: (calls: never, core: never) => object;
-  /** Returns the `Order` of a command among its client's calls. Without it, each follows all earlier writes. */
+  /** Returns a command's `Order` among its client's calls. By default a command follows all earlier writes. */
   readonly orderOf?: (command: string, input: unknown) => object;
 }
 

@@ -8,27 +8,24 @@ import { isIdentity, isUnchanged, versionedInput } from "./call-version.ts";
 import { chainOf } from "./chain.ts";
 import type { AnyMachine, ClientParts } from "./definition.ts";
 
-/**
- * The default `migrate`. It has a flag, because a coverage tool would change the source by which it could be
- * recognised.
- */
+/** The default `migrate`. It is flagged, because coverage tools rewrite the source text that `isIdentity` checks. */
 const keepState = /* @__PURE__ */ Object.assign((state: object) => state, { keepsState: true });
 
-/** A spread copies this field too, and so tells which version it was made from. */
+/** Records a machine's `version` and `previous`. A spread copies this field, which reveals what was spread. */
 export const LINEAGE: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.lineage");
 
-/** Completes a machine that has `previous` and `migrate`. `given` is its definition as written. */
+/** Adds `LINEAGE` to a machine with `previous`, and tags its `migrate`. `given` is the definition as written. */
 export function withLineage(machine: AnyMachine, given: object): AnyMachine {
   const { name, version, since = version, previous } = machine;
   const source = Reflect.get(given, LINEAGE);
-  // Each version has its own copy, so a function that two versions both name is not mistaken for an inherited one.
+  // Each version tags its own copy, so a `migrate` that two versions both list explicitly does not look inherited.
   const { origin = machine.migrate } = Object(machine.migrate);
   const marks = { keepsState: isIdentity(machine.migrate), leadsTo: { name, version: since }, origin };
   const migrate = Object.assign(machine.migrate!.bind(machine), marks);
   return Object.assign(machine, { migrate, [LINEAGE]: source?.previous === previous ? source : { previous, version } });
 }
 
-/** Why a version that has inherited its `previous` is refused; `undefined` for any other. */
+/** Returns an error message if the machine got its `previous` from a spread, and so would skip a version. */
 export function spreadMistake(machine: AnyMachine): string | undefined {
   const { name, version, since = version, previous } = machine;
   const source: number = Reflect.get(machine, LINEAGE)?.version ?? version;
@@ -37,8 +34,8 @@ export function spreadMistake(machine: AnyMachine): string | undefined {
 }
 
 /**
- * Whether this `migrate` was already applied on the way to `previous`. The version that it leads to may have been
- * deleted from the chain, or another definition may have taken its number.
+ * True if this `migrate` was copied from an earlier version, and so has already been applied. That version may since
+ * have been deleted from the chain, or another definition may have taken its number.
  */
 function hasRun(migrate: unknown, previous: AnyMachine): boolean {
   const { leadsTo, origin } = Object(migrate);
@@ -47,7 +44,7 @@ function hasRun(migrate: unknown, previous: AnyMachine): boolean {
   return (Object(step?.migrate).origin ?? origin) === origin;
 }
 
-/** The definition is not checked yet, except for `previous`. */
+/** Replaces a `migrate` or `lowestVersion` that the spread has copied. Only `previous` has been validated so far. */
 export function successorOf(previous: AnyMachine, definition: AnyMachine): object {
   const { version, since = version, migrate, client } = definition;
   const isInherited = (from: AnyMachine | undefined): boolean =>

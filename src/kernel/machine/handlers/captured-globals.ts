@@ -19,19 +19,19 @@ export function wrapKeptGlobals(): void {
   wrap(Date, "now", () => running.keptGlobals?.date());
 }
 
-/** Another copy of this package may have wrapped the function already, and its wrapper serves this copy too. */
+/** Does nothing if another copy of this package has wrapped the function, because all copies share their state. */
 function wrap(owner: object, name: string, clusterValue: () => number | undefined): void {
   const real = Reflect.get(owner, name) as () => number;
   if (Object.hasOwn(real, WRAPPED)) return;
-  // A test runner knows its mock by identity, and the mock's methods may refuse any other `this`.
+  // Leave a test's mock alone: the test runner identifies it by reference, and its methods may check `this`.
   if (Reflect.get(real, "mock") !== undefined) return;
   const wrapper = Object.defineProperties(() => clusterValue() ?? real(), {
     name: { value: name },
     [WRAPPED]: { value: true, configurable: true },
   });
-  // If the function is a test's stub, its own methods stay in reach. Otherwise the wrapper stays an ordinary function,
-  // because the `lockdown` of SES refuses an intrinsic with another prototype or a property it cannot delete.
+  // If `real` is a test's stub, inherit its methods. Otherwise keep the normal prototype, because `lockdown` of SES
+  // (Hardened JavaScript) rejects a built-in with another prototype, or with a property that it cannot delete.
   if (Reflect.ownKeys(real).some((key) => key !== "name" && key !== "length")) Object.setPrototypeOf(wrapper, real);
-  // A frozen global stays real.
+  // This does nothing if the global is frozen.
   Reflect.set(owner, name, wrapper);
 }

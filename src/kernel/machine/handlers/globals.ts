@@ -9,7 +9,7 @@ import { withoutProxies } from "../plain/transaction.ts";
 import { refuseInIndex, runningHandler } from "./running-handler.ts";
 import { nowAt, type TemporalApi, type TemporalNow } from "./temporal-clock.ts";
 
-/** A global that is left out stays real. If its function returns `undefined`, the caller gets the real value. */
+/** A field that is `undefined` leaves its global alone. If a function returns `undefined`, the real value is used. */
 export interface Replacements {
   readonly date: (() => number | undefined) | undefined;
   /** Whether `Temporal.Now` gives `date` too. */
@@ -18,15 +18,15 @@ export interface Replacements {
   readonly uuid: (() => string | undefined) | undefined;
   /** For code that captured `Date.now` or `Math.random` when it loaded; `undefined` leaves both real. */
   readonly kept: { readonly random: (() => number | undefined) | undefined } | undefined;
-  /** Whether the handler has proxies by now; `undefined` if it never will. */
+  /** Returns whether the handler has been given any proxy yet. `undefined` if it never will be. */
   readonly hasProxies: (() => boolean) | undefined;
-  /** `JSON.stringify` passes by the proxies of a plain state. At feature level 6, its reads affect the digest. */
+  /** True if `JSON.stringify` may bypass the state's proxies. Not at feature level 6, where reads affect the digest. */
   readonly stringifiesGuards: boolean;
 }
 
 /**
- * The clock stands still in a handler, so a loop that waits for it would hang every replica, and every replay. After
- * this many readings, it therefore moves by a millisecond for each `READINGS_PER_MS`.
+ * The clock is frozen in a handler, so a busy-wait on it would hang every replica and every replay. After this many
+ * readings, the clock therefore advances by 1 ms every `READINGS_PER_MS` readings.
  */
 const STILL_READINGS = 1_000_000;
 const READINGS_PER_MS = 10_000;
@@ -44,7 +44,7 @@ function clusterDate(): number | undefined {
   return Math.floor(date) + Math.max(0, Math.floor((++readings - STILL_READINGS) / READINGS_PER_MS));
 }
 
-/** One global. Its replacement is made again only if something else, such as a fake timer, has replaced the global. */
+/** Swaps one global. The replacement is cached until something else, such as a fake timer, changes that global. */
 class Slot<Value extends object> {
   readonly #write: (value: Value) => void;
   readonly #replacementOf: (real: Value) => Value;
@@ -69,7 +69,7 @@ class Slot<Value extends object> {
     try {
       this.#write(value);
     } catch {
-      // Frozen globals stay real, and the digest of the writes finds a value of theirs that is stored.
+      // A frozen global cannot be replaced. If a handler stores a value from it, the replicas' digests will differ.
     }
   }
 }
@@ -95,7 +95,7 @@ const dateSlot = /* @__PURE__ */ new Slot<DateConstructor>(
   },
 );
 
-/** Code that compares or clones values tests `value.constructor === Date`. */
+/** Replaces `Date.prototype.constructor` too, because libraries test `value.constructor === Date`. */
 const constructorSlot = /* @__PURE__ */ new Slot<object>(
   (type) => ((Date.prototype as { constructor: object }).constructor = type),
 );
@@ -145,7 +145,7 @@ export function replaceGlobals(replacements: Replacements): void {
     if (temporal !== undefined) temporalSlot.replace(temporal.Now);
   }
   if (replacements.random !== undefined) randomSlot.replace(Math.random);
-  // A page without TLS has no `randomUUID`.
+  // Browsers have `randomUUID` only in a secure context.
   const randomUUID = replacements.uuid && globalThis.crypto?.randomUUID;
   isUuidReplaced = randomUUID !== undefined;
   if (randomUUID !== undefined) uuidSlot.replace(randomUUID);

@@ -23,15 +23,15 @@ import { type HandlerRules, newestRules } from "./rules.ts";
 import { refuseInIndex, runningHandler } from "./running-handler.ts";
 import { Sfc32 } from "./step-context.ts";
 
-/** When and why a handler runs. */
+/** The context in which a handler runs: a log entry, a query, or a hook on this node alone. */
 export interface Occasion {
   /** The cluster's date. A hook that runs on one node alone has none. */
   readonly date?: (() => number) | undefined;
   /** The log entry, if the handler runs on every replica. */
   readonly viewstamp?: Viewstamp | undefined;
-  /** The entry's secret streams. Without one, the numbers follow from the viewstamp. */
+  /** Returns the entry's secret random stream. Without a stream, random numbers are derived from the viewstamp. */
   readonly secret?: ((source: Source) => Stream | undefined) | undefined;
-  /** Called when the handler reads the clock or draws a number, whether it gets the cluster's value or the host's. */
+  /** Called when the handler reads the clock or a random number, whether it gets the cluster's value or the host's. */
   readonly onImpure?: (() => void) | undefined;
 }
 
@@ -46,7 +46,7 @@ export class HandlerExecution {
   /** The state for the handler. */
   readonly state: object;
 
-  /** Without `state`, the handler builds one. */
+  /** `state` is omitted for `init` and `migrate`, which return a state. */
   constructor(parts: Parts, rules: HandlerRules, occasion: Occasion, state?: object, newFields?: NewFields) {
     const { date, viewstamp, onImpure } = occasion;
     const { name, checks, snapshot } = parts;
@@ -60,7 +60,7 @@ export class HandlerExecution {
     this.#borrowed = newFields && new BorrowedFields(this.#stored, newFields);
     this.state = this.#borrowed?.state ?? this.#stored;
     const mayHaveTables = state === undefined || this.#tables !== undefined;
-    // A state with its own `snapshot` is not copied, so it would keep the traps of rows that `migrate` moves into it.
+    // A state with its own `snapshot` is never copied, so row proxies that `migrate` moved into it would stay there.
     const mayTrap = rules.watchesEveryRow && snapshot === undefined;
     if (isStrict && mayHaveTables && viewstamp !== undefined && checks?.rows !== false)
       this.#rows = mayTrap ? new RowWatch() : new LostChanges();
@@ -88,7 +88,7 @@ export class HandlerExecution {
     });
   }
 
-  /** Whether an execution that is not committed changes nothing. */
+  /** True if the handler's changes can be rolled back. */
   get isAtomic(): boolean {
     return this.#tables !== undefined || this.#transaction !== undefined || this.#maps !== undefined;
   }
@@ -107,7 +107,7 @@ export class HandlerExecution {
     return this.#rules.keepsHoles;
   }
 
-  /** Keeps the changes, and reports their digest. @throws if they are unusable, and then keeps none */
+  /** Commits the changes, and reports their digest. @throws if they cannot be stored, and then commits nothing */
   commit({ onWrite }: EntryContext): void {
     this.#borrowed?.store();
     this.checkRows(this.#stored);
@@ -117,7 +117,7 @@ export class HandlerExecution {
     if (digest !== undefined && this.#rules.isStrict) onWrite?.(digest);
   }
 
-  /** The user's code has returned. Listeners of faults run after this, and get the real globals. */
+  /** Restores the real globals. Call this when the user's code has returned, before any error listener runs. */
   leave(): void {
     const running = runningHandler();
     running.rows = undefined;
@@ -129,7 +129,7 @@ export class HandlerExecution {
     endTraps();
   }
 
-  /** Leaves, and discards the changes that were not committed. */
+  /** Calls `leave`, and discards the changes that were not committed. */
   end(): void {
     this.leave();
     this.#transaction?.end();
@@ -179,8 +179,8 @@ export function built<State>(parts: Parts, rules: HandlerRules, occasion: Occasi
 }
 
 /**
- * Runs the functions of indexes outside the log. The date and the viewstamp make the clock and `Math.random` refuse
- * them, as they do in a command.
+ * Runs index functions outside a log entry. The dummy date and viewstamp make sure that the clock and `Math.random` are
+ * replaced, so that they throw in an index function, as they do during a command.
  */
 export function asIndexing<Result>(parts: Parts, work: () => Result): Result {
   return built(parts, newestRules(), { date: () => 0, viewstamp: ORIGIN }, work);

@@ -9,8 +9,8 @@ import { keyDigest } from "../../util/digests.ts";
 import { SecretRandom } from "../../util/secret-random.ts";
 
 /**
- * Each way to draw has a stream of its own, so that a logger that draws through a captured function on one node alone
- * does not shift the handler's numbers. The texts select the streams, and so are part of the format.
+ * Selects a stream: `Math.random`, a captured `Math.random`, `randomUUID` or `ctx.random`. They are separate so that a
+ * logger on one node cannot shift a handler's numbers. These strings seed the streams, so they cannot change.
  */
 export type Source = "" | " kept" | " uuid" | " ctx";
 
@@ -21,7 +21,7 @@ export interface Stream {
 
 /**
  * An entry can run a machine's code several times, as for a chain of migrations or for many ended sessions. Each
- * execution continues the entry's streams, or it would repeat the numbers of the one before.
+ * execution continues the entry's streams, so that it does not repeat the numbers of the previous execution.
  */
 export class SecretStreams {
   readonly #machine: string;

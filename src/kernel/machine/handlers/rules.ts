@@ -9,23 +9,23 @@ import { FEATURE_LEVELS, NEWEST_FEATURE_LEVEL } from "../../protocol/machine-ver
 export interface HandlerRules extends Keeping {
   /** A handler gets the cluster's clock and random numbers, and a failed command leaves a plain state unchanged. */
   readonly isStrict: boolean;
-  /** A changed row that is not stored fails a command however many rows it has read since. */
+  /** A command fails if it changes a row without storing it, however many other rows it has read since. */
   readonly watchesEveryRow: boolean;
   /** The cluster's values also reach `Temporal.Now`, and a library that has captured `Math.random` or `Date.now`. */
   readonly reachesLibraries: boolean;
   /** A result of `migrate` that lacks a field of `init` fails the migration. */
   readonly needsEveryField: boolean;
-  /** A failed command leaves a state unchanged that has its own `snapshot` and consists of `VersionedMap`s. */
+  /** A failed command is rolled back even with a custom `snapshot`, if the state consists of `VersionedMap`s. */
   readonly undoesMaps: boolean;
-  /** Such a state may also have fields that are a number, a string, a boolean or a bigint. */
+  /** `undoesMaps` also applies if the state has further fields that are numbers, strings, booleans or bigints. */
   readonly undoesScalars: boolean;
-  /** Its fields may be any primitive. */
+  /** `undoesMaps` also applies if the state has further fields of any primitive type. */
   readonly undoesPrimitives: boolean;
   /** Random numbers come from the log's secret seed, and so does `crypto.randomUUID()`. */
   readonly usesSeed: boolean;
-  /** A scan refuses a bound or a cursor that does not fit the keys. A query does so at any level. */
+  /** A scan throws if a bound or cursor has other types than the keys. In a query it does so at every level. */
   readonly checksBounds: boolean;
-  /** No digest includes an index, a restore builds one that is missing, and no index fails an upgrade entry. */
+  /** Indexes are derived data: digests omit them, a restore rebuilds missing ones, and they cannot fail an upgrade. */
   readonly derivesIndexes: boolean;
 }
 
@@ -49,7 +49,6 @@ export function rulesAt(level: number): HandlerRules {
   });
 }
 
-/** The rules of the newest feature level of this build. */
 export function newestRules(): HandlerRules {
   return rulesAt(NEWEST_FEATURE_LEVEL);
 }

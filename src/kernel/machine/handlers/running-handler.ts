@@ -6,7 +6,7 @@
  */
 import type { Key, Packed } from "../tables/rows.ts";
 
-/** Learns which copies of rows a handler gets, and which it stores. A missing or deleted row is `undefined`. */
+/** Is told of each row that a handler reads or writes. A missing or deleted row is `undefined`. */
 export interface RowObserver {
   /** Returns what the handler gets in place of `row`. */
   read(table: object, key: Key, row: unknown, stored: Packed | undefined): unknown;
@@ -18,16 +18,16 @@ export interface RowObserver {
 
 export interface RunningHandler {
   rows: RowObserver | undefined;
-  /** The handler runs under the rules from before feature level 6. */
+  /** True if the handler runs below feature level 6; the opposite of `HandlerRules.isStrict`. */
   isLenient: boolean;
-  /** The opposite of `HandlerRules.checksBounds`, so that bounds are checked outside a handler. */
+  /** The opposite of `HandlerRules.checksBounds`. Inverted so that the default, outside a handler, is to check. */
   takesAnyBound: boolean;
   /** See `Keeping`. */
   keepsKinds: boolean;
   keepsHoles: boolean;
-  /** The function of an index is running. */
+  /** True while an index function runs. */
   isIndexing: boolean;
-  /** The cluster's values for the `Math.random` and `Date.now` that a library has captured, if it gets them. */
+  /** The values for a `Math.random` or `Date.now` that a library has captured. If unset, these give real values. */
   keptGlobals:
     | { readonly date: () => number | undefined; readonly random: (() => number | undefined) | undefined }
     | undefined;
@@ -51,7 +51,7 @@ export function runningHandler(): RunningHandler {
   return shared;
 }
 
-/** @throws {TypeError} in the function of an index, which runs at other times on each replica */
+/** @throws {TypeError} inside an index function, because replicas call those at different times */
 export function refuseInIndex(what: string): void {
   if (runningHandler().isIndexing) throw new TypeError(`it must depend on the row alone, but it reads ${what}`);
 }

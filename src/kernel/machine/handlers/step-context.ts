@@ -79,7 +79,7 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
     return this;
   }
 
-  /** It is no own property, so that a copy of this object is what it was in older logs. */
+  /** A getter, so that `{ ...ctx }` omits it, as it did when older logs were written. */
   get version(): number {
     return this.#version;
   }
@@ -88,7 +88,7 @@ export class ReusableContext implements CommandContext, JobAdder, SessionEndCont
     return this.#subject?.read();
   }
 
-  /** What a user's handler gets: an object of its own, which it may copy or extend. Older logs ran on the shared one. */
+  /** Returns a copy that a user's handler may spread or extend. Older feature levels use the shared object itself. */
   forUser(): CommandContext & JobAdder & SessionEndContext {
     const { now, date, version, viewstamp, session, isLost, random, notify, addJob, hasLevel } = this;
     if (!hasLevel(FEATURE_LEVELS.ownContexts)) return this;

@@ -25,7 +25,7 @@ export interface TemporalApi {
   readonly Instant: { fromEpochMilliseconds(ms: number): Instant };
 }
 
-/** While `date` gives `undefined`, the result reads `real`. The default time zone stays the host's, as for a `Date`. */
+/** If `date` returns `undefined`, the real clock is used. The default time zone stays the host's, as for `Date`. */
 export function nowAt(date: () => number | undefined, real: TemporalNow, api: TemporalApi): TemporalNow {
   const instant = (): Instant => {
     const ms = date();
@@ -39,6 +39,6 @@ export function nowAt(date: () => number | undefined, real: TemporalNow, api: Te
     plainTimeISO: (zone?: unknown) => zoned(zone).toPlainTime(),
     plainDateTimeISO: (zone?: unknown) => zoned(zone).toPlainDateTime(),
   };
-  // Assigning them to an heir of `real` would throw if that is frozen.
+  // Assigning these methods to `Object.create(real)` would throw if `real` is frozen.
   return Object.setPrototypeOf(clocks, real);
 }

@@ -19,13 +19,13 @@ import {
   ownEntry,
 } from "./table-index.ts";
 
-/** The entries of an index for the rows in `basis`. Neither changes, so any number of builds may start from them. */
+/** An index's entries for the rows in `basis`. Both are immutable, so any number of builds may start from them. */
 export interface BuiltIndex {
   readonly basis: Rows;
   readonly entries: Rows;
 }
 
-/** The cost of each kind of work, in bytes of the log that take as long to execute. A row's own bytes count too. */
+/** The cost of each kind of work, as the number of log bytes that take equally long to execute. */
 const ROW_WORK = 256;
 const ENTRY_WORK = 128;
 const COMPARISON_WORK = 16;
@@ -73,17 +73,17 @@ export class IndexBuild implements Index, BuiltIndex {
       : 0.5 + share(this.entries.size, this.#unsortedCount);
   }
 
-  /** The entries that are known by now. */
+  /** The number of entries so far. */
   get size(): number {
     return Math.max(this.#unsortedCount, this.entries.size);
   }
 
-  /** The memory of the entries that are known by now. */
+  /** The memory of the entries so far. */
   get bytes(): number {
     return Math.max(this.#unsortedBytes, this.entries.bytes);
   }
 
-  /** Returns the work that it has done, in bytes. @throws like `moveTo`, and the build is then useless */
+  /** Does one step, and returns its cost in bytes. @throws like `moveTo`, after which the build must be discarded */
   step(): number {
     let work = 0;
     while (this.#stage === "indexing" && work < STEP_WORK) {

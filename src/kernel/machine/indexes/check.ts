@@ -7,7 +7,7 @@ import { keyDigest, rowDigest } from "../../util/digests.ts";
 import type { Key, Packed, Rows } from "../tables/rows.ts";
 import { entriesOrFailure, type IndexDefinition } from "./table-index.ts";
 
-/** Sums the entries that the function gives as `Rows` would, so it stores none of them and searches no tree. */
+/** Computes the `size` and `digest` that `Rows` would have for the index, without storing any entry. */
 export class IndexCheck {
   readonly #index: IndexDefinition;
   #size = 0;
@@ -17,7 +17,7 @@ export class IndexCheck {
     this.#index = index;
   }
 
-  /** Must get each row of the table once. */
+  /** Call this once for each row of the table. */
   add(key: Key, row: Packed): void {
     for (const entry of entriesOrFailure(this.#index, key, row)) {
       this.#size++;

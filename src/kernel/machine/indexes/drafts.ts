@@ -12,9 +12,9 @@ import { IndexBuild } from "./build.ts";
 import type { IndexDefinition } from "./table-index.ts";
 
 interface Draft {
-  /** The table's field in the coming version. */
+  /** The table's name in the next version. */
   readonly table: string;
-  /** The running version's table that `migrate` passes on unchanged; `undefined` if `migrate` writes the rows. */
+  /** The running table that this draft tracks, if `migrate` leaves its rows unchanged; otherwise `undefined`. */
   readonly follows: string | undefined;
   readonly build: IndexBuild;
 }
@@ -23,11 +23,11 @@ interface Draft {
 export type Stepper = (build: IndexBuild) => number;
 
 export class IndexDrafts {
-  /** Set if the quota has refused the last dry run. That is tried again once the state takes less than this. */
+  /** Set if the last dry run exceeded the quota. It is retried once the state is smaller than this. */
   retryBelowBytes: number | undefined;
   #drafts: readonly Draft[] = [];
   #building: Draft | undefined;
-  /** The version that has been tried, and whether all its indexes have drafts that follow the running tables. */
+  /** The version of the last successful dry run. `isCovered` is true if all its drafts track a running table. */
   #trial: { readonly version: number; readonly isCovered: boolean } | undefined;
 
   get bytes(): number {
@@ -50,7 +50,7 @@ export class IndexDrafts {
     return this.#trial?.version === version;
   }
 
-  /** Whether `follow` is all that the switch to this version needs. */
+  /** True if calling `follow` is enough to prepare the upgrade to this version. */
   covers(version: number): boolean {
     return this.hasTried(version) && this.#trial!.isCovered;
   }
@@ -65,8 +65,8 @@ export class IndexDrafts {
   }
 
   /**
-   * Builds the indexes that `migrated` lacks, which a trial has just made from `running`. `onGrowth` gets the size that
-   * the state would have, after each step of an index that is new.
+   * Builds the missing indexes of `migrated`, the result of a trial migration of `running`. After each step of a new
+   * index, `onGrowth` is called with the size that the state would have.
    * @throws if an index fails
    */
   *draft(
@@ -76,7 +76,7 @@ export class IndexDrafts {
     step: Stepper,
     onGrowth: (bytes: number) => void,
   ): Generator<number, void> {
-    // `running` changes between the steps.
+    // Collect everything before the first `yield`, because commands change `running` between steps.
     const wanted = migrated.tables.flatMap(({ name, table, rows }) => {
       const follows = running?.tables.find((one) => one.rows.isCopyOf(rows))?.name;
       const kept = indexesOf(table)?.built();
@@ -94,14 +94,14 @@ export class IndexDrafts {
     }
   }
 
-  /** Ends a trial. A draft that follows no table is dropped, because it would retain a second copy of the rows. */
+  /** Ends a dry run. Drops the drafts that track no table, because they would retain a second copy of the rows. */
   tried(version: number): void {
     const following = this.#drafts.filter(({ follows }) => follows !== undefined);
     this.#trial = { version, isCovered: following.length === this.#drafts.length };
     this.#drafts = following;
   }
 
-  /** Brings the drafts up to the rows that the running tables have at the start of each. @throws if an index fails */
+  /** Updates each draft with the changes to its running table. @throws if an index function fails */
   *follow(running: TableState | undefined, step: Stepper): Generator<number, void> {
     for (const { table, follows, build } of this.#drafts) {
       const rows = rowsIn(running, follows);
@@ -110,11 +110,11 @@ export class IndexDrafts {
     }
   }
 
-  /** Only a complete build becomes a draft. */
+  /** Runs a build, and adds it to the drafts once it is complete. */
   *#run(draft: Draft, step: Stepper): Generator<number, void> {
     const { table, build } = draft;
     const replaced = this.#find(table, build);
-    // A build shares most entries with the draft that it continues.
+    // Count the memory of a first build only. An update shares most entries with the draft that it replaces.
     if (replaced === undefined) this.#building = draft;
     try {
       while (!build.isComplete) yield step(build);

@@ -6,9 +6,7 @@
  */
 import { type Packed, unpack } from "../tables/rows.ts";
 
-/**
- * The last two rows, as a write has an old and a new one. Only short ones, so that a deleted row retains little memory.
- */
+/** Two slots, for a write's old and new row. Only short rows are cached, so a deleted row retains little memory. */
 const recent: { packed: string | undefined; row: object | undefined }[] = [
   { packed: undefined, row: undefined },
   { packed: undefined, row: undefined },

@@ -31,11 +31,11 @@ const MAX_ENTRIES = 1000;
 const NONE: readonly Key[] = [];
 
 export function emptyEntries(): Rows {
-  // `entryOf` makes every key, from checked parts.
+  // The keys need no check, because `entryOf` builds them from checked parts.
   return new Rows(() => {});
 }
 
-/** The parts, whether the row's key is an array, and that key. So entries are ordered by parts and then by key. */
+/** Returns `[...parts, isArrayKey, ...key]`, so that entries are ordered by their parts and then by the row's key. */
 export function entryOf(parts: readonly KeyPart[], key: Key): Key {
   const isArray = typeof key === "object";
   const entry = new Array<unknown>(parts.length + 1 + (isArray ? key.length : 1));
@@ -47,7 +47,7 @@ export function entryOf(parts: readonly KeyPart[], key: Key): Key {
   return entry as KeyPart[];
 }
 
-/** Stands in for the entries of a row for which the function fails. It sorts before every other entry. */
+/** Returns the marker entry for a row on which the index function fails. It sorts before all normal entries. */
 function failureOf(key: Key): Key {
   return [false, ...(entryOf([], key) as KeyPart[])] as KeyPart[];
 }
@@ -61,17 +61,17 @@ export function isReadable(entries: Rows): boolean {
   return !isFailure(entries.firstKey);
 }
 
-/** @throws {TypeError} what the function throws for the first such row */
+/** @throws {TypeError} if the index is unreadable, with the index function's error for the first failing row */
 export function checkReadable(index: Index, rows: Rows): void {
   if (isReadable(index.entries)) return;
-  // A write cannot make an index unreadable, so only this outcome depends on the other entries.
+  // A write to any row may make the index readable, but never unreadable, so only this case records a read.
   index.entries.watcher?.readAll();
   const key = keyIn(index.entries.firstKey!);
   entriesFor(index, key, rows.get(key)!);
   throw contradiction(index.name, key);
 }
 
-/** Like `ownKey`, for an entry whose key is that of a table, and so needs no copy. */
+/** Like `ownKey`, but copies only the parts. The row's key comes from the table, which has already copied it. */
 export function ownEntry(entry: Key): Key {
   const own = (entry as KeyPart[]).slice();
   for (let at = 0; typeof own[at] !== "boolean"; at++) own[at] = ownKey(own[at]!) as KeyPart;
@@ -93,7 +93,7 @@ export function partsIn(entry: Key): readonly KeyPart[] {
 }
 
 /**
- * What a write does to an index. This changes nothing yet.
+ * Returns the entries that a write would remove and add, without applying them.
  * @throws {TypeError} if the function fails for the new row, or contradicts the index
  */
 export function moveOf(index: Index, key: Key, old: Packed | undefined, row: Packed | undefined): Move {
@@ -113,7 +113,7 @@ function listedEntries(index: Index, key: Key, row: Packed): readonly Key[] {
   if (!isReadable(entries) && entries.get(failureOf(key)) !== undefined) return [failureOf(key)];
   const listed = entriesOrFailure(index, key, row);
   if (!isFailure(listed[0])) return listed;
-  // The function depends on more than the row, for it accepted this one before. The row must stay deletable.
+  // The function accepted this row before, so it is impure. Search all entries, so that the row can still be deleted.
   return Array.from(entries.scan("entries", undefined), ([entry]) => entry).filter(
     (entry) => compareKeys(keyIn(entry), key) === 0,
   );
@@ -144,14 +144,14 @@ export function contradiction(name: string, key: Key): TypeError {
   );
 }
 
-/** The tag is also right for a function of another realm. */
+/** Uses the string tag, because `instanceof` fails for a function from another realm. */
 export function isGenerator(partsOf: IndexFunction): boolean {
   return (partsOf as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag] === "GeneratorFunction";
 }
 
 /**
- * A row's distinct entries, in order. The function gets a copy of its own of the row as it is stored, so that a write
- * and a build agree.
+ * Returns a row's distinct entries, sorted. The index function gets a copy of the stored row, not the handler's object,
+ * so that a write and a later rebuild give the same entries.
  * @throws {TypeError} if the function fails
  */
 export function entriesFor({ name, partsOf }: IndexDefinition, key: Key, row: Packed): readonly Key[] {
@@ -159,7 +159,7 @@ export function entriesFor({ name, partsOf }: IndexDefinition, key: Key, row: Pa
   const { isIndexing } = running;
   running.isIndexing = true;
   try {
-    // A second parameter with a default value is not meant for the key.
+    // Omit the key if `length` is 1, so that it cannot override the default value of a second parameter.
     const result = partsOf(copyOfRow(row) as never, (partsOf.length === 1 ? undefined : storedKey(key)) as never);
     if (isGenerator(partsOf)) return yieldedEntries(result as Iterable<unknown>, key);
     if (result === undefined) return NONE;
@@ -175,7 +175,7 @@ export function entriesFor({ name, partsOf }: IndexDefinition, key: Key, row: Pa
   }
 }
 
-/** The entries of a row that is stored already, and so cannot be refused. */
+/** Like `entriesFor`, but returns a failure marker instead of throwing. For rows that are already stored. */
 export function entriesOrFailure(index: IndexDefinition, key: Key, row: Packed): readonly Key[] {
   try {
     return entriesFor(index, key, row);
@@ -210,7 +210,7 @@ function checkedEntry(parts: readonly unknown[], key: Key): Key {
   for (let at = 0; at < parts.length; at++) {
     const part: unknown = entry[at];
     if (!isKeyPart(part)) throw new TypeError(`a part must be a string, a number or a bigint, not ${described(part)}`);
-    // A bigint can be too large to store, and that must show before anything is written.
+    // `ownKey` throws for an oversized bigint, which must happen before anything is written.
     if (typeof part === "bigint") ownKey(part);
   }
   return entry;

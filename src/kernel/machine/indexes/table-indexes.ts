@@ -30,28 +30,28 @@ export interface IndexRange {
 }
 
 /**
- * The scans that have begun since the last change of an index. They share one record, because a scan may be abandoned
- * without notice, and must then leave nothing behind.
+ * The scans that have begun since the last change to an index. They share one record, because a caller may abandon a
+ * scan without closing it, and a record for each scan would then leak.
  */
 interface OpenScans {
   count: number;
-  /** The declared indexes as these scans began with them; `undefined` until the next change. */
+  /** A copy of the declared indexes as these scans first saw them. Made just before the next change. */
   before: ReadonlyMap<IndexFunction, Rows> | undefined;
 }
 
 export class TableIndexes {
   readonly #rows: Rows;
   /**
-   * A table of a state has the indexes that its machine declares, and each write updates them. Any other table, such as
-   * a copy or one in `migrate`, may contain rows that those functions were not written for. So it only remembers
-   * indexes, and brings one up to date when it is read.
+   * `declared`: the table is part of a state, and each write updates the indexes that its machine declares. `onDemand`:
+   * any other table, such as a copy or a table in `migrate`. Its rows may not suit the index functions, so an index is
+   * updated only when it is read.
    */
   #mode:
     | { readonly kind: "declared"; readonly indexes: readonly Index[] }
     | { readonly kind: "onDemand"; readonly built: Map<IndexFunction, BuiltIndex> };
   #scans: OpenScans | undefined;
 
-  /** `source` belongs to the table of which `rows` is a copy. */
+  /** If `rows` is a copy of another table, `source` is that table's indexes. */
   constructor(rows: Rows, source: TableIndexes | undefined) {
     this.#rows = rows;
     this.#mode = { kind: "onDemand", built: source?.built() ?? new Map() };
@@ -66,7 +66,7 @@ export class TableIndexes {
     this.#mode = { kind: "declared", indexes };
   }
 
-  /** What later builds can start from. The time does not depend on the number of rows. */
+  /** Returns copies of the indexes, from which later builds can start. Takes constant time for each index. */
   built(): Map<IndexFunction, BuiltIndex> {
     if (this.#mode.kind === "onDemand") return new Map(this.#mode.built);
     return new Map(
@@ -77,7 +77,7 @@ export class TableIndexes {
     );
   }
 
-  /** Like `Rows.write`. Every function runs before anything changes, because a handler may catch its exception. */
+  /** Like `Rows.write`. All index functions run before any change, because a handler may catch their exceptions. */
   write(key: Key, row: Packed | undefined): boolean {
     const indexes = this.declared;
     if (indexes.length === 0) {
@@ -101,7 +101,7 @@ export class TableIndexes {
     for (const { entries } of this.declared) entries.clear();
   }
 
-  /** Must precede each change of an index. One that is built on demand never changes, so it needs no copy. */
+  /** Call this before each change, to give open scans a copy of the declared indexes. On-demand ones are immutable. */
   #detachScans(): void {
     const scans = this.#scans;
     if (scans === undefined) return;
@@ -110,8 +110,8 @@ export class TableIndexes {
   }
 
   /**
-   * The rows of a range. The first step fixes the candidates and their order. Each is yielded as it is at its turn, if it
-   * still matches then.
+   * Yields the rows of a range. The first `next` fixes which rows are visited, and in what order. Each row is yielded
+   * with its current contents, and skipped if it no longer matches.
    */
   *scan(partsOf: IndexFunction, range: IndexRange): Generator<[key: Key, row: Packed, entry: Key], undefined> {
     const { direction, parts, after, through } = range;
@@ -134,7 +134,7 @@ export class TableIndexes {
         const key = keyIn(entry);
         const row = this.#rows.get(key);
         if (row === undefined) continue;
-        // Of a row with several entries, each is a candidate of its own.
+        // A generator gives a row several entries, so check this exact entry, and not only the range.
         const stillMatches = (now: Key): boolean =>
           isGenerator(partsOf) ? compareKeys(now, entry) === 0 : matches(now, range);
         if (entriesFor(index, key, row).some(stillMatches)) yield [key, row, entry];

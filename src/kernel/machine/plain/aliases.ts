@@ -11,10 +11,10 @@ import { Guard } from "./guard.ts";
 import { Walk } from "./guarding.ts";
 import { LeafGuard } from "./leaf-guard.ts";
 
-/** The first value of such a snapshot. The numbers of the links follow, and then the tree. */
+/** The first value of a snapshot in this format. The second lists the links' own numbers, and the third is the tree. */
 export const ALIASES_FORMAT: string = "aliases 1";
 
-/** The values of the snapshot of a state's guards. A state without aliases is its own only value. */
+/** Returns the values of the snapshot for a root guard. If no object is shared, that is just `[root]`. */
 export function valuesOf(root: object): readonly unknown[] {
   if (!hasAliases(root)) return [root];
   const numbers = new Map<object, number>();
@@ -42,7 +42,7 @@ function hasAliases(root: object): boolean {
   return false;
 }
 
-/** Takes the values of a snapshot that follow `ALIASES_FORMAT`. */
+/** Consumes the values of a snapshot that come after `ALIASES_FORMAT`. */
 export class AliasRestoration {
   readonly #values: unknown[] = [];
 

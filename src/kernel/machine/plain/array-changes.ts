@@ -18,10 +18,10 @@ import {
 
 /** More arguments than this could overflow the stack. */
 const MAX_SPREAD = 1024;
-/** A splice in the log counts as this many items, which is about twice its memory. */
+/** One undo-log entry is counted as this many array items, which is about twice its real memory. */
 const SPLICE_COST = 32;
 
-/** Before feature level 8, every array is treated as `full`, though it may have holes until the commit. */
+/** `full` has no holes, `holey` some, and `sparse` mostly holes. Below feature level 8, all arrays count as `full`. */
 export type Density = "full" | "holey" | "sparse";
 
 interface Splice {
@@ -33,15 +33,15 @@ interface Splice {
 }
 
 export class ArrayChanges {
-  /** The array's holes before the handler. */
+  /** The number of holes before the handler ran. */
   readonly holes: number;
   /** The size that a log of all changes would have, in items. */
   cost = 0;
   /** See `SparseArray.layout`. */
   layout = 0;
-  /** The log, from its newest entry. It ends at `#copy`. */
+  /** The undo log, newest entry first. It stops growing once `#copy` is taken. */
   #log: Splice | undefined;
-  /** The array as it was when the log became too costly. */
+  /** A copy of the array, taken when the undo log became larger than the array. */
   #copy: unknown[] | undefined;
   /** The present indexes of the items that the handler has stored or deleted, possibly repeated. */
   #written: NumberList = NO_NUMBERS;
@@ -58,7 +58,7 @@ export class ArrayChanges {
     if (this.cost > items) this.#copy ??= density === "sparse" ? sparseSlice(array, 0, array.length) : array.slice();
   }
 
-  /** Notes a splice of an array whose length was `length`. The inserted slots are not noted as written. */
+  /** Records a splice. `length` is the length before it. The caller must call `wrote` for the inserted slots. */
   spliced(length: number, start: number, removed: readonly unknown[], inserted: number, density: Density): void {
     if (this.#copy === undefined) this.#log = { start, inserted, removed, density, previous: this.#log };
     const growth = inserted - removed.length;
@@ -79,7 +79,7 @@ export class ArrayChanges {
     return numbersOf(this.#written);
   }
 
-  /** The digest of how the array came to its length. */
+  /** Returns a digest of the final length, and of the splices that changed the length. */
   digestOfLength(length: number): number {
     const numbers = numbersOf(this.#resizes);
     let digest = length;
@@ -96,7 +96,7 @@ export class ArrayChanges {
   }
 }
 
-/** `splice` for any number of items. Unless the array is `full`, it keeps all holes, also those of `items`. */
+/** Like `splice`, for any number of items. Preserves holes, also those in `items`, unless the array is `full`. */
 export function spliced(
   array: unknown[],
   start: number,

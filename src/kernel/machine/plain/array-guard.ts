@@ -22,7 +22,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
   /** Always 0 before feature level 8, where the commit fills the holes. */
   holes = 0;
 
-  /** Call this once the base is filled, if it may have holes. */
+  /** Call this after filling `base`, if it may have holes. */
   countHoles(): number {
     const { length } = this.base;
     this.holes = length - (indexesIfHoles(this.base)?.length ?? length);
@@ -82,7 +82,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
     const old = base.length;
     if (length <= old) return void this.splice(length, old - length, []);
     if (this.transaction.keepsHoles) {
-      // Deletes and short gaps may add up to more holes, which the quota then counts.
+      // Only a large gap is checked. Holes from deletes and small gaps are limited by the quota instead.
       if (length - old > MAX_HOLES) checkHoles(this.holes + length - old, MAX_KEPT_HOLES);
       this.toChange(0).spliced(old, old, [], length - old, "sparse");
       lengthen(base, length, old - this.holes);
@@ -96,7 +96,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
     base.length = length;
   }
 
-  /** For a change that replaces `count` slots. */
+  /** Returns the record of changes, prepared for a change that replaces `count` slots. */
   private toChange(count: number): ArrayChanges {
     const changes = (this.draftToChange().changes ??= new ArrayChanges(this.holes));
     changes.willChange(this.base, this.base.length - this.holes, this.density, count);
@@ -126,7 +126,7 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
     for (let index = 0; index < items.length; index++) {
       const item = unwrap(items[index]);
       if (Object.is(base[index], item)) continue;
-      // A change of every slot makes a copy of the array, so it needs no entry in the log.
+      // Announcing a change to every slot copies the array, so no undo-log entry is needed.
       changes ??= this.toChange(base.length);
       if (item instanceof Guard) item.fixPlace();
       base[index] = item;

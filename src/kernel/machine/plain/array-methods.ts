@@ -17,7 +17,7 @@ import {
   visitSparse,
 } from "./sparse-methods.ts";
 
-/** The guard of an array. */
+/** What these methods need from an `ArrayGuard`. */
 export interface Items extends Guard<unknown[]>, Omit<SparseArray, "base"> {
   readonly density: Density;
   /** Grows with each change. */
@@ -25,7 +25,7 @@ export interface Items extends Guard<unknown[]>, Omit<SparseArray, "base"> {
   resize(length: number): void;
   /** `start` is within the array or at its end. Returns the removed items, unwrapped. */
   splice(start: number, count: number, items: readonly unknown[]): readonly unknown[];
-  /** Takes the array's own items in another order. */
+  /** Replaces the items with `items`, which must be a permutation of them. */
   reorder(items: readonly unknown[]): void;
 }
 
@@ -37,7 +37,7 @@ function itemAt(array: Items, index: number): unknown {
   return array.show(array.base[index], index);
 }
 
-/** A relative index, made absolute. */
+/** Resolves a possibly negative index, and clamps it to `[0, length]`. */
 function clamped(index: unknown, length: number): number {
   const whole = Math.trunc(Number(index)) || 0;
   return whole < 0 ? Math.max(0, length + whole) : Math.min(whole, length);
@@ -61,7 +61,7 @@ function slice(array: Items, [from, to]: unknown[]): unknown[] {
   return sparseSlice(base, start, end, (item, at) => array.show(item, start + at));
 }
 
-/** The methods that find an item visit the holes too. */
+/** Runs the loop method `name`. The `find…` methods must visit holes too, so they always use the native method. */
 function loop(array: Items, name: Loop, visit: Visit): unknown {
   if (array.density === "sparse" && !name.startsWith("find")) return visitSparse(array, name as Skipping, visit);
   return Reflect.apply(array.base[name], array.base, [visit]);
@@ -103,7 +103,7 @@ function sort(array: Items, [compare]: unknown[]): object {
     if (array.base.length < length) array.resize(length);
     return proxy;
   }
-  // Engines differ in how they move empty slots, and read no item that is alone.
+  // Use the native sort on the proxy: engines differ in how they move empty slots, and never read a lone item.
   if (array.base.length < 2 || array.base.includes(undefined))
     return Array.prototype.sort.call(proxy, compare as Compare);
   const { version } = array;
@@ -136,7 +136,7 @@ function visiting(name: Loop): [string, Method] {
   return [name, method];
 }
 
-/** For the methods that return the items which a callback accepts. `via` is a method that visits the same items. */
+/** Implements a method that returns the matching items. `via` is the native method that does the iteration. */
 function selecting(name: "filter" | "find" | "findLast", via: "forEach" | "find" | "findLast"): [string, Method] {
   const method: Method = (array, [callback, self]) => {
     const accepts = callbackOf(name, callback);

@@ -13,7 +13,7 @@ import { Entries, MAPS, prepareEntries, SETS, type Storage } from "./entries.ts"
 import { type Collection, newFacade, rawValueAt } from "./facade.ts";
 import { Guard, stored, unwrap } from "./guard.ts";
 
-/** A deleted entry returns to the end of a mirror. Up to this size, an undo restores the order too. */
+/** Undoing a delete moves the entry to the mirror's end. Up to this size, the mirror is rebuilt in order instead. */
 const MAX_REORDERED = 4096;
 const FACADE_WORK = 512;
 
@@ -23,7 +23,7 @@ function refuse(): never {
 
 const REFUSING: ProxyHandler<object> = { get: refuse, ownKeys: refuse, getPrototypeOf: refuse };
 
-/** A mirror finds an entry by the identity of its key. */
+/** Caches the twin (see `Guard.newTwin`) of each object key, because the mirror looks up keys by identity. */
 const twinsOfKeys: WeakMap<Guard, object> = /* @__PURE__ */ new WeakMap();
 
 function twinOfKey(key: unknown): unknown {
@@ -35,10 +35,10 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   readonly isMap: boolean = this.base instanceof Map;
   #facade: Collection | undefined;
   #isMirrored: boolean;
-  /** Whether the facade goes when the handler returns. */
+  /** True if the facade is dropped when the handler returns. */
   #isLent = false;
 
-  /** A mirror begins empty. */
+  /** With `isMirrored`, the mirror starts empty, and the caller must fill it. */
   constructor(base: Collection, isMirrored: boolean) {
     super(base);
     this.#isMirrored = isMirrored;
@@ -48,7 +48,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     if (this.#facade !== undefined) return this.#facade;
     this.#facade = newFacade(this);
     if (!this.#isMirrored) {
-      // Two facades that contained the same object would be equal.
+      // Each facade needs its own placeholder, or a native deep comparison would find all facades equal.
       const unreadable = new Proxy(REFUSING, REFUSING);
       this.putInFacade(unreadable, unreadable);
     }
@@ -56,10 +56,10 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   }
 
   /**
-   * Feature level 6 gives each transaction another facade, unless the collection is the state or a field of it. A
-   * mirror must stay, since filling another takes as long as the collection is large.
+   * At feature level 6, each transaction gets a new facade, unless the collection is the state or a top-level field. A
+   * mirrored facade is reused, because filling a new mirror takes linear time.
    *
-   * A transaction adds no facade for good, because a state beyond the quota has no room for them all.
+   * If there was no facade before, the new one is dropped afterwards: a state over the quota has no memory for all.
    */
   override read(parent: Guard | undefined, key: unknown): object {
     if (!this.#isMirrored && !this.isOpen && parent?.parent !== undefined) {
@@ -80,7 +80,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
 
   /** Makes the facade a mirror of the base. */
   mirror(): void {
-    // Clearing allocates a table, which is most of the cost for a small collection.
+    // Delete the placeholder instead of calling `clear`, whose allocation would dominate for a small collection.
     const unreadable = this.#isMirrored ? undefined : this.firstInFacade();
     if (this.#isMirrored) this.clearMirror();
     this.#isMirrored = true;
@@ -132,7 +132,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
     if (ownValue instanceof Guard && ownValue.base instanceof Uint8Array) this.showsCopy(ownValue, ownKey);
   }
 
-  /** The twin of bytes is their base, which lacks the handler's changes until the commit. */
+  /** Puts the handler's copy of a byte array into the mirror, since the stored array changes only at the commit. */
   override showsCopy(bytes: Guard, key: unknown): void {
     if (!this.#isMirrored || !this.isMap || rawValueAt(this, key) !== bytes) return;
     (this.openDraft().copiedKeys ??= new Set()).add(key);
@@ -164,7 +164,7 @@ export class CollectionGuard extends Guard<Collection, Entries<Collection>> {
   apply(): void {
     const entries = this.draft!.changes!;
     if (!this.#isMirrored) return entries.apply(this.transaction);
-    // The copy of a new object replaces it as a key, so the appended entries are added again in their order.
+    // The commit replaces a new object key with its copy, so all appended entries are re-added to preserve the order.
     let hasObjectKey = false;
     entries.forEachAppended((_value, key) => (hasObjectKey ||= isObject(key)));
     if (hasObjectKey) for (const key of entries.appendedKeys()) this.unreflect(key);

@@ -38,10 +38,10 @@ export function setField(object: Fields, key: string, value: unknown): void {
   else Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });
 }
 
-/** A container without its children, or a whole copy of a date or of bytes. It has the usual prototype of its kind. */
+/** Returns an empty container of this kind, or a full copy of a date or byte array, with the standard prototype. */
 export function shellOf(value: object, kind: Kind): object {
   if (kind === "Object") return {};
-  // An array that grows by `push` has slots for 17 items.
+  // Preallocate a short array, because the first `push` would reserve 17 slots.
   if (kind === "Array") return new Array(Math.min((value as unknown[]).length, FEW_ITEMS));
   if (kind === "Date") return new Date((value as Date).getTime());
   if (kind === "Bytes") return new Uint8Array(value as Uint8Array);
@@ -55,14 +55,14 @@ export function exactShellOf(value: object, kind: Kind): object {
   return kind === "Object" && Object.getPrototypeOf(value) === null ? withoutPrototype() : shell;
 }
 
-/** V8 would give `Object.create(null)` a hash table, however few its fields. */
+/** Not `Object.create(null)`, which V8 stores as a hash table however few fields it has. */
 export function withoutPrototype(): Fields {
   return Object.setPrototypeOf({}, null);
 }
 
 /**
- * Gives a shell the children of `source`, each passed through `convert`, in the order of the codec. `convert` gets the
- * key of a field, and the index of an item if holes are kept around it. Holes that are not kept become `undefined`.
+ * Copies the children of `source` into `shell`, in encoding order, passing each through `convert`. `convert` also gets
+ * a field's key, or the index in an array with holes. Without `keepsHoles`, holes become `undefined`.
  */
 export function fill(
   shell: object,
@@ -101,10 +101,10 @@ export function checkHoles(count: number, max: number = MAX_HOLES): void {
 export interface Copying {
   /** The object whose contents to copy. By default the object itself. */
   readonly sourceOf?: (value: object) => object;
-  /** `undefined` for an object that is kept. */
+  /** Returns `undefined` for an object that is to be shared instead of copied. */
   readonly kindOf?: (source: object) => Kind | undefined;
   readonly shellOf?: (source: object, kind: Kind) => object;
-  /** Copies an object once for each place that refers to it, as the codec does, and keeps what is too deep for that. */
+  /** Copies a shared object once per reference, as encoding does. Objects beyond the depth limit are not copied. */
   readonly asTree?: boolean;
   readonly keepsHoles?: boolean;
 }
@@ -112,7 +112,7 @@ export interface Copying {
 /** Objects below this level are filled later, so that a long chain cannot overflow the stack. */
 const MAX_RECURSION = 512;
 
-/** An object that the value contains twice is copied once, and what is not plain data is kept. */
+/** Copies plain data, and preserves shared references and cycles. Any other object is shared with the original. */
 export function deepCopy<Value>(root: Value, how: Copying = {}): Value {
   const { sourceOf, kindOf: kindFor = kindOf, shellOf: shellFor = exactShellOf, asTree = false, keepsHoles } = how;
   const copies = new Map<object, object>();

@@ -48,12 +48,12 @@ export const DELETED: unique symbol = /* @__PURE__ */ Symbol("deleted");
 
 export type Visit = (value: unknown, key: unknown) => void;
 
-/** Each part is visited in the order of its first writes, on which the digest depends. */
+/** The buffered changes to one container. They are visited in the order of first write, which the digest depends on. */
 export interface WaitingChanges {
   readonly isCleared: boolean;
-  /** Visits the new values of the base's keys, or `DELETED`. */
+  /** Visits each changed key of the stored container (the *base*), with its new value or `DELETED`. */
   forEachReplaced(visit: Visit): void;
-  /** Visits the entries that follow those of the base. */
+  /** Visits the new entries, which come after the base's entries. */
   forEachAppended(visit: Visit): void;
 }
 
@@ -80,17 +80,17 @@ export function prepareEntries<Base>(
   return writes === 0 && !changes.isCleared ? undefined : keyDigest(writes, digest);
 }
 
-/** Keys and values are unwrapped. */
+/** The keys and values that are passed in must already be unwrapped (see `unwrap`). */
 export class Entries<Base extends object> implements WaitingChanges {
   readonly #base: Base;
   readonly #storage: Storage<Base>;
   /** The new values of the base's keys, or `DELETED`. */
   #replaced: Map<unknown, unknown> | undefined;
-  /** The entries that follow those of the base. */
+  /** The new entries, which come after the base's entries. */
   #appended: Map<unknown, unknown> | undefined;
   #deletions = 0;
   #isCleared = false;
-  /** The base's keys as far as a loop has read them. Those before `first` are deleted, so no loop passes them again. */
+  /** Caches the base's keys as loops read them. All keys before `first` are deleted, so later loops start there. */
   #order: { readonly keys: unknown[]; readonly rest: Iterator<unknown>; first: number } | undefined;
 
   constructor(base: Base, storage: Storage<Base>) {
@@ -174,7 +174,7 @@ export class Entries<Base extends object> implements WaitingChanges {
     this.#appended?.forEach(visit);
   }
 
-  /** `onSet` gets each entry as the base now has it. */
+  /** Writes the changes to the base. `onSet` is called with each key and value as they are stored. */
   apply(transaction: ActiveTransaction, onSet?: (key: unknown, value: unknown) => void): void {
     const write: Visit = (value, key) => {
       if (value === DELETED) return this.#storage.delete(this.#base, key);

@@ -10,7 +10,7 @@ import { BaseIterator, GUARD, type Guard, type GuardLink, INSPECT, unwrap } from
 
 export type Collection = Map<unknown, unknown> | Set<unknown>;
 
-/** The guard of a collection. Its methods take what the handler passes. */
+/** What a facade needs from a `CollectionGuard`. The methods take the handler's values, not yet unwrapped. */
 interface Contents extends Guard<Collection, Entries<Collection>> {
   readonly isMap: boolean;
   set(key: unknown, value: unknown): void;
@@ -45,7 +45,7 @@ function own(facade: object): Contents {
   return (facade as { [GUARD]: Link })[GUARD].guard;
 }
 
-/** A real collection with the same children. */
+/** Returns a shallow copy as an ordinary `Map` or `Set`. */
 function copyOf(facade: object): Collection {
   return own(facade).isMap ? new Map(facade as Map<unknown, unknown>) : new Set(facade as Set<unknown>);
 }
@@ -56,12 +56,12 @@ export function rawValueAt({ base, draft }: Contents, key: unknown): unknown {
 
 type Part = "keys" | "values" | "entries";
 
-/** Like the iterator of a `Map`, this sees the changes that its loop makes, and can go on after a loop has left it. */
+/** Like the iterator of a `Map`, this sees changes made during the loop, and can be resumed after a `break`. */
 class Cursor extends BaseIterator {
   readonly #guard: Contents;
   readonly #isMap: boolean;
   readonly #part: Part;
-  /** Serves until the collection has changes. A value from here saves a look-up. */
+  /** The stored collection's own iterator, used until the handler changes the collection. It saves a lookup per key. */
   #unchanged: Iterator<[unknown, unknown], undefined> | undefined;
   #passed = 0;
   #keys: Iterator<unknown, undefined> | undefined;
@@ -145,17 +145,17 @@ function sizeOf({ base, draft }: Contents): number {
   return draft?.changes?.sizeWith(base.size) ?? base.size;
 }
 
-/** One for each member of this runtime's prototype. Methods without a replacement, such as `union`, only read. */
+/** Overrides each method of this runtime's prototype. Methods without a replacement, like `union`, run on a copy. */
 function membersOf(prototype: object, replacements: Readonly<Record<string | symbol, unknown>>): Members {
   const reading = (method: Method): Method =>
     function (...given) {
       return method.apply(copyOf(this), given);
     };
   const methods = Reflect.ownKeys(prototype).flatMap((key): Members => {
-    // With frozen intrinsics, methods are accessors too. The other accessors, such as `size`, refuse the prototype.
+    // Frozen intrinsics turn methods into getters, so read each key. Real getters like `size` throw, and are skipped.
     const value = unlessThrown(() => Reflect.get(prototype, key));
     if (typeof value !== "function" || key === "constructor") return [];
-    // A function's `prototype` leads back to that function, so a walk over all keys would not end.
+    // Clear `prototype`: its `constructor` leads back to the function, so a deep walk of the facade would never end.
     return [[key, { value: Object.assign(replacements[key] ?? reading(value), { prototype: undefined }) }]];
   });
   const getter = (read: (facade: object) => unknown): PropertyDescriptor => ({

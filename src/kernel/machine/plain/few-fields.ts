@@ -11,12 +11,12 @@ import type { ActiveTransaction } from "./guard.ts";
 const MAX_CHANGES = 16;
 const NO_CHANGES: unknown[] = [];
 
-/** Values are unwrapped. */
+/** The values that are passed in must already be unwrapped (see `unwrap`). */
 export class FewFields implements WaitingChanges {
   readonly #base: Fields;
-  /** Keys and values in turns. The list is copied to grow, because `push` would reserve 16 further slots. */
+  /** Alternating keys and values. The list grows by copying, because `push` would reserve 16 further slots. */
   #list: unknown[] = NO_CHANGES;
-  /** The base's keys, with their new values or `DELETED`, come before this index, and the appended fields after. */
+  /** Changes to existing keys (a new value or `DELETED`) come before this index, and new fields after it. */
   #firstAppended = 0;
 
   constructor(base: Fields) {
@@ -43,7 +43,7 @@ export class FewFields implements WaitingChanges {
     return at < 0 ? Object.hasOwn(this.#base, key) : this.#list[at + 1] !== DELETED;
   }
 
-  /** The object has the key. */
+  /** `has(key)` must be true. */
   get(key: string | symbol): unknown {
     const at = this.#lastIndexOf(key);
     return at < 0 ? this.#base[key as string] : this.#list[at + 1];

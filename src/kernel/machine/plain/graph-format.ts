@@ -12,14 +12,14 @@ import { Guard } from "./guard.ts";
 import { dataOf, hasHoles, Walk } from "./guarding.ts";
 import { LeafGuard } from "./leaf-guard.ts";
 
-/** The first value of such a snapshot. Its slices follow. */
+/** The first value of a snapshot in this format. The slices follow it. */
 export const GRAPH_FORMAT: string = "graph 1";
-/** The same from feature level 8, where arrays may have holes. */
+/** Replaces `GRAPH_FORMAT` from feature level 8, where arrays may have holes. */
 export const HOLEY_GRAPH_FORMAT: string = "graph 2";
 
 const SLICE_BYTES = 16 * 1024;
 
-// The codec begins no value with these bytes.
+// Tags of containers and links. No value of the ordinary codec begins with one of these bytes.
 export const OBJECT = 0xd8;
 export const OBJECT_WITHOUT_PROTOTYPE = 0xd9;
 export const ARRAY = 0xda;

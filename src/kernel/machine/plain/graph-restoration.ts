@@ -20,15 +20,15 @@ import { PlainState } from "./plain-state.ts";
 interface Unfilled {
   readonly guard: Guard;
   readonly kind: Kind;
-  /** Keys count as values. */
+  /** The number of values to read, including keys. */
   readonly count: number;
   taken: number;
   key: unknown;
 }
 
-/** Takes the values of a snapshot that follow the name of its format. */
+/** Consumes the values of a snapshot that come after the format name. */
 export class GraphRestoration {
-  /** By their numbers. */
+  /** All guards in the order in which they were read. A link is an index into this list. */
   readonly #guards: Guard[] = [];
   readonly #path: Unfilled[] = [];
   readonly #keepsHoles: boolean;
@@ -67,7 +67,7 @@ export class GraphRestoration {
     else if (tag === OBJECT_WITHOUT_PROTOTYPE) this.#open(withoutPrototype(), "Object", 2 * reader.varuint());
     else {
       reader.offset--;
-      // Without levels, the codec reads no container.
+      // A depth limit of 0 makes the codec reject containers, which must use the tags above.
       const value = readValue(reader, 0);
       if (isObject(value)) this.#open(value, kindOf(value)!, 0);
       else this.#place(value);

@@ -3,9 +3,9 @@
  * (docs/internals/machines.md#guards). Each object of such a *plain state* is wrapped in a *guard*, which gives the
  * handler a proxy and records its changes. This file has the base class of all guards.
  *
- * A guard is made when its object is stored, so that the quota counts it. Guards that were made on each read would last
- * until the handler returns, and one loop over a large state would exhaust the heap. A command may also change every
- * object, so a guard's record of changes must stay small.
+ * A guard is made when its object is stored, so that the quota counts it. If guards were made on reading, one loop over
+ * a large state could exhaust the heap with memory that nothing has counted. A command may also change every object, so
+ * a guard's record of changes must stay small.
  *
  * A library such as Immer would not do. It copies every container on the path to a change, so its cost grows with the
  * state.
@@ -15,7 +15,7 @@ import { StandIn } from "../../protocol/codec/values.ts";
 import { keyDigest } from "../../util/digests.ts";
 import { isObject } from "./data.ts";
 
-/** What a guard shows answers this key with a `GuardLink`. */
+/** Reading this key from a guard's proxy or facade returns a `GuardLink`. */
 export const GUARD: unique symbol = /* @__PURE__ */ Symbol("guard");
 
 export const INSPECT: unique symbol = /* @__PURE__ */ Symbol.for("nodejs.util.inspect.custom");
@@ -30,17 +30,17 @@ export interface ActiveTransaction {
   readonly isExact: boolean;
   /** Whether an array keeps its holes, as from feature level 8. */
   readonly keepsHoles: boolean;
-  /** The guard of a value that this transaction has read, and any other value as it is. */
+  /** Returns the guard behind a proxy or copy that this transaction has read. Returns any other value unchanged. */
   unwrap(value: unknown): unknown;
-  /** Has the guard released when the transaction ends. */
+  /** Registers the guard, so that its `release` is called when the transaction ends. */
   track(guard: Guard): void;
-  /** Like `track`, for a date or bytes, whose changes only a comparison finds. */
+  /** Like `track`, for a date or byte array. Its changes are found by comparison at the commit. */
   watch(leaf: Guard): void;
   /** Called before the first change of a container. */
   changing(guard: Guard): void;
-  /** Checks an unwrapped value, and makes what the state keeps for it. @throws if it is not plain data */
+  /** Validates an unwrapped value, and makes the guarded copy to be stored. @throws if it is not plain data */
   adopt(value: unknown): void;
-  /** What the state keeps for a value that has passed `adopt`. */
+  /** Returns the guarded copy that `adopt` made for this value. */
   adopted(value: unknown): unknown;
   /** The digest of the values that were adopted since the last call. */
   takeDigest(): number;
@@ -54,12 +54,12 @@ export class Draft<Changes> {
   changes: Changes | undefined;
   /** The target of a proxy that the handler has frozen or sealed. */
   fixedTarget: object | undefined;
-  /** The keys under which a mirror has the transaction's copy of bytes. */
+  /** The keys at which a map's facade has the handler's temporary copy of a byte array. */
   copiedKeys: Set<unknown> | undefined;
 }
 
 const NO_TRANSACTION = -1;
-/** Engines keep integers up to this one unboxed. */
+/** Transaction numbers wrap here, because engines store larger integers on the heap. */
 const LAST_TRANSACTION = 2 ** 30 - 1;
 
 /** Handlers are synchronous, so at most one runs at a time. */
@@ -67,7 +67,7 @@ let transaction: ActiveTransaction | undefined;
 let transactionNumber = NO_TRANSACTION;
 let lastNumber = 0;
 
-/** A listener of a handler's fault may ask for the gauges, so the last transaction may not have ended yet. */
+/** Ends any open transaction first. One can be open if a handler's error listener reads the machine's gauges. */
 export function beginTransaction(begun: ActiveTransaction): void {
   transaction?.end();
   transaction = begun;
@@ -84,17 +84,14 @@ export function endTransaction(): void {
 }
 
 export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
-  /** The data, with a guard in place of each object inside it. No handler gets it. */
+  /** The stored data, in which each nested object is replaced by its guard. Handlers never get it directly. */
   base: Base;
-  /** Where a handler last read this object. */
+  /** The container and the key through which a handler last reached this object. */
   parent: Guard | undefined;
   key: unknown;
   /** The number of the transaction that last read this object. */
   readIn = 0;
-  /**
-   * False only if a single place has ever referred to this object. Replicas may differ in it, so no result depends on
-   * it.
-   */
+  /** True if the state may have several references to this object. It can differ by replica, so affects no result. */
   isShared = false;
   draft: Draft<Changes> | undefined;
 
@@ -103,20 +100,18 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     this.base = base;
   }
 
-  /** What a handler gets. */
+  /** The proxy, facade or copy that a handler gets in place of this object. */
   abstract get shown(): object;
 
-  /** Makes a facade ahead of its first use. Returns the work that this took, which is 0 if none was missing. */
+  /** Creates a collection's facade in advance. Returns the cost of that, or 0 if there was nothing to create. */
   makeShown(): number {
     return 0;
   }
 
-  /** What the facade of a collection holds for this object. It stays true for as long as the guard lives. */
+  /** Returns a *twin*: this object's stand-in among a facade's native entries. It is valid while the guard lives. */
   abstract newTwin(): object;
 
-  /**
-   * Checks the transaction's changes, and returns their digest, or `undefined` if there are none. @throws like `adopt`
-   */
+  /** Validates the changes, and returns their digest, or `undefined` if there are none. @throws like `adopt` */
   abstract prepare(): number | undefined;
 
   /** Makes the changes that `prepare` has checked. It cannot fail. */
@@ -129,9 +124,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return this.base;
   }
 
-  /**
-   * Whether the running handler has read this object, and has not just kept a reference from an earlier transaction.
-   */
+  /** True if the running handler has read this object. False for a reference saved from an earlier transaction. */
   get isOpen(): boolean {
     return this.readIn === transactionNumber;
   }
@@ -142,7 +135,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return transaction!;
   }
 
-  /** What the handler gets for a value that this object has under `key`. */
+  /** Returns what the handler gets for `value`, the child of this object under `key`. */
   show(value: unknown, key: unknown): unknown {
     if (!(value instanceof Guard)) return value;
     return this.isOpen ? value.read(this, key) : value.shown;
@@ -175,10 +168,7 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return draft;
   }
 
-  /**
-   * A digest of the path to this object. The first call in a transaction fixes it, so that later reads do not affect
-   * it.
-   */
+  /** Returns a digest of this object's path from the root. Cached per transaction, so later reads cannot change it. */
   fixPlace(): number {
     const known = this.draft?.place;
     if (known !== undefined) return known;
@@ -195,16 +185,16 @@ export abstract class Guard<Base = unknown, Changes = unknown> extends StandIn {
     return place!;
   }
 
-  /** The running handler has taken its copy of the bytes that this object has under `key`. */
+  /** Called when the handler has got its copy of the byte array under `key`. */
   showsCopy(_bytes: Guard, _key: unknown): void {}
 
-  /** Takes back what a transaction that is not committed has done outside its draft. */
+  /** Reverts the changes that an uncommitted transaction has made in place. */
   undo(): void {}
 
   /** Forgets the transaction. It may be called more than once. */
   release(): void {
     this.draft = undefined;
-    // The place of the last read may leave the state while another place refers to the object.
+    // A shared object may outlive its last parent, and must not keep that parent in memory.
     if (this.isShared) this.parent = this.key = undefined;
   }
 }
@@ -221,7 +211,7 @@ export function unwrap(value: unknown): unknown {
   return transaction === undefined || !isObject(value) ? value : transaction.unwrap(value);
 }
 
-/** Call this with each unwrapped value that a handler stores. */
+/** Marks an existing object as shared. Call this with each unwrapped value that a handler stores. */
 export function stored<Value>(value: Value): Value {
   if (!(value instanceof Guard)) return value;
   value.fixPlace();
@@ -229,7 +219,7 @@ export function stored<Value>(value: Value): Value {
   return value;
 }
 
-/** The base class of iterators, which has their helpers on the runtimes that have any. */
+/** A base class that inherits the iterator helpers, such as `map` and `take`, if the runtime has them. */
 export const BaseIterator = /* @__PURE__ */ Object.assign(function BaseIterator() {}, {
   prototype: /* @__PURE__ */ Object.getPrototypeOf(/* @__PURE__ */ Object.getPrototypeOf(/* @__PURE__ */ [].values())),
 }) as unknown as new () => Iterable<unknown>;

@@ -16,8 +16,8 @@ import { ObjectGuard } from "./object-guard.ts";
 const NAMED_STEPS = 8;
 
 /**
- * The guard takes `base` over. With `isExact`, the caller fills a collection's mirror. Without, the next measurement
- * makes the facade.
+ * The guard takes ownership of `base`. With `isExact` (feature level 7), a collection gets its facade at once, and the
+ * caller must fill it. Otherwise `PlainState.measure` creates the facade later.
  */
 export function newGuard(base: object, kind: Kind, isExact: boolean): Guard {
   const guard = guardOfKind(base, kind, isExact);
@@ -33,8 +33,8 @@ function guardOfKind(base: object, kind: Kind, isMirrored: boolean): Guard {
 }
 
 /**
- * Turns data that nothing else refers to into guards, in place, so that the heap never has two copies of it. An
- * instance of a class, which only `migrate` or a command before feature level 6 can store, gets no guard.
+ * Wraps each object in a guard, in place, to avoid a second copy. Nothing else may refer to the data. A class instance,
+ * which only `migrate` or a command below feature level 6 can store, gets no guard.
  */
 export function guarded(root: object, shape: "tree" | "graph", keepsHoles: boolean = false): object {
   const known = shape === "graph" ? new Map<object, Guard>() : undefined;
@@ -62,7 +62,7 @@ export function guarded(root: object, shape: "tree" | "graph", keepsHoles: boole
 function withGuards(base: object, guardOf: (value: unknown) => unknown): object {
   if (Array.isArray(base)) {
     for (let index = 0; index < base.length; index++) if (isObject(base[index])) base[index] = guardOf(base[index]);
-    // The copy has no spare slots.
+    // `slice` drops a short array's spare capacity, which saves memory.
     return base.length <= FEW_ITEMS ? base.slice() : base;
   }
   if (base instanceof Map || base instanceof Set) {
@@ -76,7 +76,7 @@ function withGuards(base: object, guardOf: (value: unknown) => unknown): object 
   return base;
 }
 
-/** The data of a guard, with guards inside it. Any other object stands for itself. */
+/** Returns a guard's data, whose children are still guards. Returns any other object unchanged. */
 export function dataOf(value: object): object {
   return value instanceof Guard ? (value.data as object) : value;
 }
@@ -116,7 +116,7 @@ export function forEachContainer(root: object, visit: (guard: Guard) => unknown)
 export class Walk {
   /** The value of the last step. */
   value: unknown;
-  /** If that value is a guard which the walk has met before: its number. Guards are numbered as they are first met. */
+  /** If `value` is a guard that was visited before, its number. Guards are numbered in the order of first visit. */
   repeats: number | undefined;
   readonly #path: Level[];
   readonly #sharedNumbers: Map<Guard, number> = new Map();
@@ -151,7 +151,7 @@ export class Walk {
   }
 }
 
-/** The place of a walk in one container. Keys and values alternate in an object, a `Map` and an array with holes. */
+/** A walk's position in one container. In an object, a `Map` or an array with holes, keys and values alternate. */
 class Level {
   value: unknown;
   /** The key or the index of `value`. */

@@ -11,12 +11,12 @@ import { Guard } from "./guard.ts";
 
 export type Leaf = Date | Uint8Array;
 
-/** From this length on, comparing four bytes at a time is worth two more views. */
+/** From this length on, comparing four bytes at a time repays the cost of creating two `Int32Array` views. */
 const LONG_BYTES = 256;
 
-/** The base of a date is its time. */
+/** For a date, `base` is its time in milliseconds. */
 export class LeafGuard extends Guard<number | Uint8Array> {
-  /** A date serves all transactions. Bytes may be long, so their copy lasts for only one. */
+  /** The handler's copy. All transactions reuse a date. Bytes may be large, so their copy lasts one transaction. */
   #copy: Leaf | undefined;
 
   /** Nothing else may refer to the leaf. */
@@ -46,7 +46,7 @@ export class LeafGuard extends Guard<number | Uint8Array> {
   protected override open(): void {
     this.transaction.watch(this);
     if (typeof this.base !== "number") this.#copy = this.shown;
-    // A handler may have kept the date, and changed it since.
+    // An earlier handler may have saved a reference to the date, and changed it since.
     else if (!Object.is(timeOf(this.#copy as Date), this.base)) Date.prototype.setTime.call(this.#copy, this.base);
   }
 
@@ -79,7 +79,7 @@ function timeOf(date: Date): number {
   return Date.prototype.getTime.call(date);
 }
 
-/** A date that a handler has frozen, or given a field, would carry that into the next transaction. */
+/** False if a handler has frozen the date or added a field. Reusing that date would affect the next transaction. */
 function isAsNew(date: Date): boolean {
   for (const _ in date) return false;
   return Object.isExtensible(date);

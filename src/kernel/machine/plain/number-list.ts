@@ -5,9 +5,9 @@
  * @module
  */
 
-/** A longer list leaves the heap. A typed array is too slow to allocate for a short one. */
+/** A longer list moves to a typed array, outside the heap. Allocating one is too slow for short lists. */
 const MAX_SHORT = 256;
-/** Up to this length, a search for each new number is cheaper than one for all repetitions. */
+/** Up to this length, checking each new number for a duplicate is cheaper than removing duplicates later. */
 const MAX_SEARCHED = 32;
 
 class LongList {
@@ -21,7 +21,7 @@ class LongList {
   }
 }
 
-/** A function that adds to a list returns it, or another that replaces it. A long one keeps only the low 32 bits. */
+/** Functions that add a number may return a new list, so use their result. A `LongList` truncates to 32 bits. */
 export type NumberList = number[] | LongList;
 
 export const NO_NUMBERS: NumberList = [];
@@ -36,7 +36,7 @@ export function appended(list: NumberList, number: number): NumberList {
     long.numbers[long.length++] = number;
     return long;
   }
-  // The first `push` reserves 16 further slots.
+  // Copy very short lists, because the first `push` would reserve 16 further slots.
   if (list.length === 0) return [number];
   if (list.length === 1) return [list[0]!, number];
   if (list.length === 2) return [list[0]!, list[1]!, number];
@@ -45,13 +45,13 @@ export function appended(list: NumberList, number: number): NumberList {
   return list;
 }
 
-/** Like `appended`, but the list's size depends only on how many distinct numbers it has. */
+/** Like `appended`, but drops duplicates often enough that the size is bounded by the number of distinct values. */
 export function including(list: NumberList, number: number): NumberList {
   if (!(list instanceof LongList))
     return list.length <= MAX_SEARCHED && list.includes(number) ? list : appended(list, number);
   if (list.length < list.numbers.length) return appended(list, number);
   dropRepetitions(list);
-  // A list that stayed nearly full would be searched again after a few numbers.
+  // Grow the list if it is still nearly full, or duplicates would be removed again after only a few additions.
   return appended(list.length > 0.75 * list.numbers.length ? new LongList(numbersOf(list)) : list, number);
 }
 

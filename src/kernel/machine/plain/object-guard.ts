@@ -51,7 +51,7 @@ export class ObjectGuard extends ProxyGuard<Fields, FewFields | Entries<Fields>>
   ownKeys(): string[] {
     const entries = this.draft?.changes;
     if (entries === undefined) return Object.keys(this.base);
-    // An object lists its integer keys first, wherever they were added.
+    // Let a real object order the keys, because integer keys must come first, whenever they were added.
     const ordered: Fields = {};
     for (const key of entries.keys()) setField(ordered, key as string, 0);
     return Object.keys(ordered);

@@ -16,15 +16,15 @@ import { Guard } from "./guard.ts";
 import { dataOf, forEachContainer, hasHoles, Walk } from "./guarding.ts";
 
 /**
- * What guards add to the figures of `measureLeaf`, on a 64-bit V8. These include what a transaction retains for each
- * object that it reads, so reading cannot take a state beyond its quota. A transaction's copy of long bytes lies
- * outside the heap.
+ * The memory that a guard adds to `measureLeaf`'s figure, on 64-bit V8. It includes what a transaction retains for each
+ * object that it reads, so reading cannot exceed the quota. Copies of large byte arrays are not counted, because they
+ * are outside the heap.
  */
 export const GUARD_BYTES: Overhead = { object: 160, largeObject: 700 };
 /** The memory of an entry in a collection's mirror (`collection-guard.ts`), and of the stand-in for an object in it. */
 const MIRRORED_BYTES = 40;
 const TWIN_BYTES = 32;
-/** An engine allocates the holes of an array only while that takes less than a few hash tables of its items. */
+/** The memory of a hole. Beyond about ten holes per item, engines switch to a hash table, where holes are free. */
 const HOLE_BYTES = 12;
 const MAX_HOLES_PER_ITEM = 10;
 
@@ -33,7 +33,7 @@ export class PlainState {
   readonly root: object;
   /** Whether the rules of feature level 7 apply. */
   readonly isExact: boolean;
-  /** Whether those of feature level 8 apply too. */
+  /** Whether arrays keep their holes, as they do from feature level 8. */
   readonly keepsHoles: boolean;
   #lacksMirrors: boolean;
   /** The result of the last whole measurement. */
@@ -52,9 +52,7 @@ export class PlainState {
     return new PlainState(this.root, rules, this.isExact && !this.#lacksMirrors);
   }
 
-  /**
-   * Call this before the first transaction. An upgrade may fail until then, and leave the guards to the earlier rules.
-   */
+  /** Fills the collections' mirrors. Call this before the first transaction, but only once the upgrade cannot fail. */
   takeEffect(): void {
     if (!this.#lacksMirrors) return;
     this.#lacksMirrors = false;
@@ -71,7 +69,7 @@ export class PlainState {
     return deepCopy(this.root, { sourceOf: dataOf, keepsHoles: this.keepsHoles });
   }
 
-  /** The values of a snapshot. The state must not change until the last. @throws if the state cannot be saved */
+  /** Yields a snapshot's values. The state must not change until the end. @throws if the state cannot be encoded */
   *encoded(): Generator<Uint8Array, undefined> {
     if (!this.isExact) for (const value of valuesOf(this.root)) yield encodeValue(value, STATE_DEPTH);
     else {
@@ -81,11 +79,11 @@ export class PlainState {
   }
 
   /**
-   * Like `measureValue`, with the guards. It also makes the facades that are still missing. A load at
-   * feature level 6 and the switch to level 7 would stall the node if they had to make them in their one step.
+   * Like `measureValue`, but includes the guards. It also creates the missing facades of maps and sets, a few in each
+   * step. Creating them all at once, in a restore or in the upgrade to feature level 7, would stall the node.
    *
-   * It makes them only if the last measurement was within `maxBytes`. A state from before the guards may count several
-   * times the quota, and with all its facades the heap would have no room for a migration or a peer's snapshot.
+   * It creates facades only if the last measurement was within `maxBytes`. A state written before guards existed may be
+   * several times the quota, and its facades would leave no memory for a migration or a peer's snapshot.
    */
   *measure(maxBytes: number): Generator<Measured, undefined, undefined> {
     const hasRoom = this.#measuredBytes !== undefined && this.#measuredBytes <= maxBytes;
@@ -122,7 +120,7 @@ function bytesOf(guard: Guard): number {
   const data = dataOf(guard);
   if (hasHoles(guard)) {
     const allocated = Math.min(guard.holes, MAX_HOLES_PER_ITEM * (1 + guard.base.length - guard.holes));
-    // Holes beyond the bound take time in a loop, and only the quota limits them.
+    // Holes beyond `MAX_KEPT_HOLES` always count. They slow down loops, and only the quota limits them.
     const holes = Math.max(allocated, guard.holes - MAX_KEPT_HOLES);
     return measureLeaf(data) + GUARD_BYTES.object + holes * HOLE_BYTES;
   }

@@ -11,8 +11,8 @@ const TWINS_OBJECT = {};
 const TWINS_ARRAY: unknown[] = [];
 
 /**
- * Calls `JSON.stringify` so that it walks the guards of its value or of the value's items. A replacer would see those,
- * so with one it walks the proxies. A proxy offers no `toJSON`, which would also skip a handler's own wrapper of it.
+ * Calls `JSON.stringify` on the guards instead of the proxies, which is faster, unless a replacer would see them. A
+ * `toJSON` on the proxies would be simpler, but would bypass any proxy that a handler has put around them.
  */
 export function stringified(stringify: typeof JSON.stringify, [value, ...more]: unknown[]): unknown {
   return Reflect.apply(stringify, JSON, [typeof more[0] === "function" ? value : asGuards(value), ...more]);
@@ -31,9 +31,9 @@ function asGuards(value: unknown): unknown {
 }
 
 /**
- * The proxy's target is empty, unless the handler freezes or seals the proxy, as Immer does. The engine then compares
- * each answer with the target, which therefore gets the same fields and decides which changes are allowed. A target
- * cannot be thawed, so the guard drops that proxy when the transaction ends.
+ * The proxy's target is empty, unless the handler freezes or seals the proxy, as Immer does. The engine then checks
+ * each trap's result against the target, so the fields are copied to the target, which is called *fixed*. Freezing
+ * cannot be undone, so the guard drops that proxy when the transaction ends.
  */
 export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Base, Changes> {
   #proxy: object | undefined;
@@ -48,18 +48,18 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
     return (this.#proxy ??= newProxy(this));
   }
 
-  /** Each transaction gets another proxy. A memoized selector would take the same one for the same content. */
+  /** Each transaction gets a new proxy. Otherwise a memoized selector would assume that the content is unchanged. */
   protected override open(): void {
     this.#proxy = undefined;
     super.open();
   }
 
-  /** A second proxy, which no handler gets and so none freezes. */
+  /** Returns a second proxy. No handler gets it, so it is never frozen. */
   newTwin(): object {
     return new Proxy(Array.isArray(this.base) ? TWINS_ARRAY : TWINS_OBJECT, this);
   }
 
-  /** A proxy does not list the key `GUARD`, so the guard can be its own link. */
+  /** Implements `GuardLink`. Exposing the guard is safe, because a proxy does not list the key `GUARD`. */
   get guard(): Guard {
     return this;
   }
@@ -71,7 +71,6 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
     return key === GUARD ? this : undefined;
   }
 
-  /** A real container with the same children. */
   abstract shallowCopy(): object;
 
   abstract write(key: string | symbol, value: unknown): void;
@@ -82,7 +81,7 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
   abstract describe(target: object, key: string | symbol): PropertyDescriptor | undefined;
 
   set(target: object, key: string | symbol, value: unknown, receiver: object): boolean {
-    // An object that inherits from the proxy gets the field itself.
+    // If the receiver only inherits from the proxy, set the field on the receiver, as JavaScript does.
     if (
       receiver !== this.#proxy &&
       Object.prototype.isPrototypeOf.call(this.shown, receiver) &&
@@ -130,7 +129,7 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
     return Reflect.preventExtensions(Object.setPrototypeOf(target, this.getPrototypeOf()));
   }
 
-  /** Prepares the empty target for the fields. */
+  /** Called before the fields are copied to the empty target. */
   protected shape(_target: object): void {}
 
   override release(): void {
@@ -139,7 +138,7 @@ export abstract class ProxyGuard<Base extends object, Changes> extends Guard<Bas
   }
 }
 
-// These are no private methods, since a class that has one makes each of its objects a field larger.
+// These are not private methods, because those would add a hidden field to every guard.
 function newProxy(guard: ProxyGuard<object, unknown>): object {
   return new Proxy(Array.isArray(guard.base) ? new ArrayTarget(guard) : new Target(guard), guard);
 }
@@ -151,8 +150,8 @@ function isFixed({ draft }: Guard, target: object): boolean {
 const SHARED_FIELD: PropertyDescriptor = { value: 0, writable: true, enumerable: true, configurable: true };
 
 /**
- * Only for a trap's result, which the engine copies. V8 keeps every such result until `Object.keys` returns, and a
- * descriptor is larger than what the quota counts for a number or a flag, so those share one.
+ * Returns a descriptor for a trap to return. V8 retains all of them until `Object.keys` returns, which would take more
+ * memory than the quota counts for a number or a boolean. So such values share one descriptor object.
  */
 export function fieldOf(value: unknown): PropertyDescriptor {
   if (isObject(value) || typeof value === "string")

@@ -17,11 +17,11 @@ export type Visit = (item: unknown, index: number) => unknown;
 /** The native methods that call a function for each item, and for no hole. */
 export type Skipping = "forEach" | "map" | "flatMap" | "some" | "every";
 
-/** Like a native loop, this sees the changes that are made between its steps, within the length at its start. */
+/** Yields the indexes that have items. Like a native loop, it sees changes, but only up to the initial length. */
 export function* liveIndexes(array: SparseArray, step: 1 | -1): Generator<number, undefined> {
   const { base } = array;
   const { length } = base;
-  /** The next index is the last. */
+  /** The remaining indexes in reverse order, so that `pop` gives the next. */
   let listed: number[] = [];
   let layout: number | undefined;
   let passedHoles = 0;
@@ -31,7 +31,7 @@ export function* liveIndexes(array: SparseArray, step: 1 | -1): Generator<number
       continue;
     }
     if (layout !== array.layout) {
-      // A loop that adds items would otherwise list all of them again at each short gap.
+      // Step through short gaps. Otherwise a loop that adds items would list all indexes again at each gap.
       if (++passedHoles < base.length - array.holes) continue;
       listed = step > 0 ? indexesOf(base).reverse() : indexesOf(base);
       layout = array.layout;

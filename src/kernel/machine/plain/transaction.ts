@@ -30,17 +30,17 @@ export class Transaction implements ActiveTransaction {
   readonly state: object;
   readonly isExact: boolean;
   readonly keepsHoles: boolean;
-  /** The guards to release, besides the leaves. */
+  /** The guards to release at the end, apart from those in `#leaves`. */
   readonly #tracked: Guard[] = [];
   /** The containers with changes that are not committed. */
   readonly #changed: Guard[] = [];
   /** The dates and bytes that the handler has read. */
   readonly #leaves: Guard[] = [];
-  /** The first of those leaves, by the copies that the handler has. It grows only when a leaf is looked up. */
+  /** Maps the handler's copy of a date or byte array to its guard. Filled lazily from `#leaves`. */
   #leavesByCopy: Map<object, Guard> | undefined;
-  /** The guards for the objects that the handler has made and stored. They wrap copies, as it may keep its objects. */
+  /** The guard for each new object that the handler stored. It wraps a copy, as the handler may keep the original. */
   #adopted: Map<object, Guard> | undefined;
-  /** Fills the copies that lie too deep for recursion. */
+  /** Deferred copying of objects that are nested too deeply for recursion. */
   #postponed: (() => void)[] | undefined;
   #digest = 0;
 
@@ -65,7 +65,7 @@ export class Transaction implements ActiveTransaction {
     this.#changed.push(guard);
   }
 
-  /** A proxy that was kept from an earlier transaction counts as an object of the handler. */
+  /** A proxy saved from an earlier transaction is not unwrapped, so it is copied like a new object. */
   unwrap(value: unknown): unknown {
     const guard = guardBehind(value) ?? (this.#leaves.length > 0 ? this.#leafBehind(value) : undefined);
     return guard?.isOpen ? guard : value;
@@ -79,12 +79,12 @@ export class Transaction implements ActiveTransaction {
     return byCopy.get(value);
   }
 
-  /** The same data as a handler's result, but faster to encode: while nothing has changed, a base is up to date. */
+  /** Replaces a result's proxies with their guards, which encode faster. Only possible while nothing has changed. */
   encodable(result: unknown): unknown {
     if (this.#changed.length > 0 || this.#leaves.length > 0) return result;
     const value = this.unwrap(result);
     const listsProxies = Array.isArray(value) && guardBehind(value[0]) !== undefined;
-    // `map` would pass each slot of a sparse array.
+    // Skip an array that may be sparse, because `map` takes time for every slot.
     return listsProxies && !value.includes(undefined) ? value.map((item) => this.unwrap(item)) : value;
   }
 
@@ -107,7 +107,7 @@ export class Transaction implements ActiveTransaction {
   #copy(value: unknown, levels: number): unknown {
     if (!isObject(value)) {
       if (typeof value === "function" || typeof value === "symbol") throw notPlain(`a ${typeof value}`);
-      // The codec limits their size.
+      // This throws if the bigint is too large to encode.
       if (typeof value === "bigint") encodeShortLived(value);
       this.#digest = keyDigest(value, this.#digest);
       return value;
@@ -186,7 +186,7 @@ export class Transaction implements ActiveTransaction {
   }
 }
 
-/** The value without proxies, for `structuredClone`, which refuses them. It drops the class of an instance anyway. */
+/** Copies a value without its proxies, which `structuredClone` rejects. Instances lose their class, as in a clone. */
 export function withoutProxies(value: unknown, keepsHoles: boolean): unknown {
   return deepCopy(value, {
     keepsHoles,

@@ -11,7 +11,7 @@ import { type ReadersOwner, TableReaders } from "./table-readers.ts";
 export class FieldReaders<Query> {
   readonly readers: TableReaders<Query>;
   #encoded: Uint8Array;
-  /** What a query can learn without reading a field: the names in their order, which are tables, and the prototype. */
+  /** What a query can see without reading a value: the field names and order, the table names, and the prototype. */
   #shape = "";
   #values: ReadonlyMap<string, Uint8Array> = new Map();
 
@@ -35,7 +35,7 @@ export class FieldReaders<Query> {
     }
   }
 
-  /** Reports the readers of the fields that have changed. Returns `false` if the shape has, which concerns every query. */
+  /** Marks the readers of changed fields as stale. Returns false if `#shape` changed, which affects every query. */
   update(state: TableState, haveTablesChanged: boolean): boolean {
     const isSame = !haveTablesChanged && areEqual(this.#encoded, state.encodedFields);
     this.#encoded = state.encodedFields;

@@ -7,7 +7,7 @@
 import { mixed } from "../../util/digests.ts";
 import { compareKeys, type Key } from "../tables/keys.ts";
 
-/** Both ends belong to the range. An end that is `undefined` has no bound. */
+/** Both ends are inclusive. An `undefined` end is unbounded. */
 export interface KeyRange {
   low: Key | undefined;
   high: Key | undefined;

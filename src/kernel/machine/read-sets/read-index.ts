@@ -12,7 +12,7 @@ import type { StoredTable, TableState } from "../tables/table-state.ts";
 import { FieldReaders } from "./field-readers.ts";
 import { type Read, type ReadersOwner, TableReaders } from "./table-readers.ts";
 
-/** Estimates of the memory of a read besides its keys, and of each part of a key besides its characters. */
+/** The estimated memory overhead of one read, and of each part of a key. */
 const READ_BYTES = 288;
 const PART_BYTES = 32;
 /** The most memory for the reads of one query. */
@@ -33,12 +33,12 @@ interface Watched<Query> {
 export class TableReadIndex<Query> implements ReadIndex<Query>, ReadersOwner<Query> {
   recording: Read<Query>[] | undefined;
   readonly stale: Set<Query> = new Set();
-  /** Of the live queries alone. */
+  /** The memory of the live queries' read sets. The hooks' read sets are not counted. */
   bytes = 0;
   isClosed = false;
   readonly #machine: Pick<MachineInstance, "tables">;
   readonly #sets: Map<Query, ReadSet<Query>> = new Map();
-  /** The stand-in of each hook among the queries. */
+  /** A dummy query for each hook, under which its read set is stored. */
   readonly #hooks: Map<string, Query> = new Map();
   #watched: Watched<Query> | undefined;
   #recorded: readonly Read<Query>[] = [];
@@ -69,7 +69,7 @@ export class TableReadIndex<Query> implements ReadIndex<Query>, ReadersOwner<Que
     return reads.length === 0 ? "nothing" : reads.some(isWhole) ? "whole" : "part";
   }
 
-  /** `record` and `keep` for a hook, which may run between those of a query. It must directly follow `isCurrent`. */
+  /** Combines `record` and `keep` for a hook, without disturbing a query's recording. Call `isCurrent` just before. */
   recordHook<Result>(hook: string, run: () => Result): Result {
     const standIn = this.#hooks.getOrInsertComputed(hook, () => ({}) as Query);
     const reads = (this.recording = []);
@@ -146,7 +146,7 @@ export class TableReadIndex<Query> implements ReadIndex<Query>, ReadersOwner<Que
     return set;
   }
 
-  /** Catches up with the changes that no table reports. */
+  /** Detects the changes that tables do not report: to the other fields, the set of tables, or the whole state. */
   follow(): void {
     const watched = this.#watched;
     const state = this.#machine.tables;
@@ -187,7 +187,7 @@ function isWhole<Query>({ kind, low, high, except }: Read<Query>): boolean {
   return kind === "all" || (kind === "range" && low === undefined && high === undefined && except === undefined);
 }
 
-/** One read for each table that was read whole, or with `isTooLarge` for every table, in place of its other reads. */
+/** Merges the reads of a table into one whole-table read, if it was read whole anyway or if `isTooLarge`. */
 function coarsened<Query>(reads: readonly Read<Query>[], isTooLarge: boolean): Read<Query>[] {
   const whole = new Set(reads.filter((read) => isTooLarge || isWhole(read)).map(({ table }) => table));
   return [...[...whole].map((table) => table.wholeRead()), ...reads.filter(({ table }) => !whole.has(table))];
@@ -206,7 +206,7 @@ function keyBytes(key: Key | undefined): number {
   return PART_BYTES + (typeof key === "string" ? 2 * key.length : 0);
 }
 
-/** A substring keeps its source in memory, which may be a large input or row. */
+/** Copies the read's keys, because a substring keeps its source in memory, which may be a large input or row. */
 function detached<Query>(read: Read<Query>): Read<Query> {
   const isPoint = read.low === read.high;
   read.low = copyOf(read.low);

@@ -9,13 +9,13 @@ import { compareKeys, type Key, type KeyPart, kindOfKey } from "../tables/keys.t
 import type { Rows, RowsWatcher } from "../tables/rows.ts";
 import { type KeyRange, KeyRanges, type RangeNode } from "./key-ranges.ts";
 
-/** One thing that a query has read. A `key` is in `low`, and is no array. */
+/** One read by a query. For the kind `key`, the key is in `low`. An array key is recorded as a `range` instead. */
 export interface Read<Query> extends KeyRange {
   readonly table: TableReaders<Query>;
   readonly kind: "key" | "range" | "size" | "shape" | "all";
-  /** An end of the range that does not belong to it. */
+  /** `low` or `high`, if that end is exclusive. */
   except: Key | undefined;
-  /** These are set while the read is in the table's ranges. */
+  /** `query` and `node` are set while the read is in the table's interval tree. */
   query: Query | undefined;
   node: RangeNode<Read<Query>> | undefined;
 }
@@ -24,13 +24,13 @@ export interface Read<Query> extends KeyRange {
 export interface ReadersOwner<Query> {
   /** The reads of the query that is running; `undefined` while none is. */
   readonly recording: Read<Query>[] | undefined;
-  /** The queries whose reads have been written. */
+  /** The queries that must be executed again, because something that they read has been written. */
   readonly stale: Set<Query>;
 }
 
-/** A query that has made so many reads counts as reading all of each table that it goes on to read. */
+/** After this many reads, each further read of a query counts as a read of the whole table. */
 const MAX_READS = 1024;
-/** A query whose bound has yet another shape, or a longer one, counts as reading all of the table. */
+/** Limits on the recorded shapes of bounds (see `shapeOf`). Beyond them, a query counts as reading the whole table. */
 const MAX_SHAPES = 64;
 const MAX_SHAPE_LENGTH = 64;
 
@@ -48,11 +48,11 @@ export class TableReaders<Query> implements RowsWatcher {
   /** What the open transaction has written. */
   #written: Key[] | "all" = [];
   #size: number;
-  /** That of the table at its last write, if any bounds were read by then. */
+  /** `Rows.shape` after the last write. Tracked only while `#boundShapes` is not empty. */
   #shape: string | undefined;
   /** The last recording that has read this table whole, and so needs no other read of it. */
   #wholeIn: Read<Query>[] | undefined;
-  /** Likewise for its shape. */
+  /** The last recording that has read this table's shape. */
   #shapeIn: Read<Query>[] | undefined;
 
   constructor(owner: ReadersOwner<Query>, size: number) {
@@ -190,7 +190,7 @@ export class TableReaders<Query> implements RowsWatcher {
     read.node = undefined;
   }
 
-  /** Apart from `remove`, because most runs read the same keys again, and a large `Map` is slow to put a key back. */
+  /** Deletes a key without readers. Not part of `remove`: queries usually read it again, and re-adding it is slow. */
   prune({ kind, low }: Read<Query>): void {
     if (kind === "key" && this.#ofKey.get(low as KeyPart)?.size === 0) this.#ofKey.delete(low as KeyPart);
   }

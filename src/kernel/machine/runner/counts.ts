@@ -23,7 +23,7 @@ export class CallCounts implements WatchCounts {
   }
 }
 
-/** One machine's counts, for the names that any of its versions defines. A name that only a client knows has none. */
+/** One machine's counts, by call name. Only names that some version defines are counted, which bounds the maps. */
 export class MachineCounts {
   readonly command: ReadonlyMap<string, CallCounts>;
   readonly query: ReadonlyMap<string, CallCounts>;

@@ -10,8 +10,8 @@ import type { Faults } from "./faults.ts";
 const YEAR_MS = 365 * 24 * 3_600_000;
 
 /**
- * A number counts as a date only if it is this near to today's, so a long term or a sentinel such as
- * `Number.MAX_SAFE_INTEGER` does not. A later date is reported a year before it would be missed.
+ * A number counts as a date only if it is this close to today, so a long duration or `Number.MAX_SAFE_INTEGER` does
+ * not. A date further ahead is reported once it is within a year.
  */
 const NEAR_MS = YEAR_MS;
 /** With a smaller offset, as under a test's clock, a date and a replicated time cannot be told apart. */
@@ -34,7 +34,7 @@ export class DeadlineCheck {
     this.#faults = faults;
   }
 
-  /** Takes what a hook has returned at about `now`. */
+  /** Checks the `value` that a hook returned. `now` is the approximate replicated time of that call. */
   saw(hook: DeadlineHook, value: unknown, now: number, calendarOffset: number = 0): void {
     const mistake = mistakeIn(hook, value, now, calendarOffset);
     if (mistake === undefined) return void (this.#mistakes.size > 0 && this.#mistakes.delete(hook));
@@ -44,7 +44,7 @@ export class DeadlineCheck {
     this.#faults.report(hook, undefined, mistake);
   }
 
-  /** For `status`. `read` must call the hooks of the running version. */
+  /** Returns the current warnings for `status`. `read` must call the deadline hooks, so that `saw` is called again. */
   notes(machine: string, read: () => void): string[] {
     this.#mistakes.clear();
     read();

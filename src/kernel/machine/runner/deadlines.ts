@@ -1,6 +1,6 @@
 /**
- * Calls a machine's hooks `deadline` and `calendarDeadline`, which say when its next `tick` is due. A node asks around
- * every command. So for a state with tables, the result is cached until something that the hook has read is written.
+ * Calls a machine's hooks `deadline` and `calendarDeadline`, which say when its next `tick` is due. They are needed for
+ * every command, so for a state with tables, a result is cached until something that the hook read is written.
  * @module
  */
 import type { EntryContext } from "../../protocol/machine.ts";
@@ -21,7 +21,7 @@ interface Cached {
 export class DeadlineCache {
   readonly #machine: MachineInstance;
   readonly #cached: Map<DeadlineHook, Cached> = new Map();
-  /** A table reports to one index only, so the live queries of a primary share this one. */
+  /** Tracks what the hooks have read. A table can have only one watcher, so the primary's live queries share this. */
   #reads: TableReadIndex<unknown> | undefined;
 
   constructor(machine: MachineInstance) {
@@ -36,17 +36,17 @@ export class DeadlineCache {
     return reads;
   }
 
-  /** Lets go of the old state, which a backup might otherwise keep in memory until its next tick. */
+  /** Drops the reference to the old state. A backup would otherwise keep that state in memory until its next tick. */
   stateReplaced(): void {
     if (this.#reads?.isClosed === false) this.#reads.follow();
   }
 
-  /** Execution relies on this too, so it must give what the hook would. @throws whatever the hook throws */
+  /** Returns the hook's result. Execution depends on it, so the cache must be exact. @throws what the hook throws */
   result(hook: DeadlineHook, context: EntryContext | undefined): unknown {
     const machine = this.#machine;
     const { parts, rules } = machine;
     const call = (state: object): unknown => parts[hook]?.(state);
-    // Under older rules, a library could read the clock unnoticed.
+    // At older feature levels a library could read the clock undetected, so the result cannot be cached.
     if (machine.tables === undefined || !rules.reachesLibraries) return runReadingHook(machine, call, context);
     const reads = this.#reads?.isClosed === false ? this.#reads : this.openReadIndex();
     const cached = this.#cached.get(hook);

@@ -12,7 +12,7 @@ import { type Hook, HookFailures } from "./hook-failures.ts";
 export class Faults {
   readonly hooks: HookFailures = new HookFailures();
   readonly #machine: string;
-  /** How often each declaration has failed. The definition bounds their number. */
+  /** How often each call's schema, `names` or `grows` has thrown. The definition bounds the size of this map. */
   readonly #declarations: Map<string, number> = new Map();
   readonly #trace: MachineHooks["trace"];
 
@@ -54,7 +54,7 @@ export class Faults {
     }
   }
 
-  /** Any caller can repeat such a failure, so only numbers 1, 2, 4, 8 and so on are reported. */
+  /** Reports only the 1st, 2nd, 4th, 8th, … failure, because a client could otherwise flood the node's log. */
   declarationFailed(where: string, error: unknown): void {
     const count = (this.#declarations.get(where) ?? 0) + 1;
     this.#declarations.set(where, count);

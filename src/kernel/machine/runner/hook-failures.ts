@@ -28,7 +28,7 @@ export function retryDelayMs(retries: number): number {
 }
 
 interface Failure {
-  /** The number of failures since the hook last returned. */
+  /** The number of consecutive failures. */
   readonly count: number;
   readonly message: string;
 }
@@ -36,10 +36,7 @@ interface Failure {
 export class HookFailures {
   readonly #failures: Map<Hook, Failure> = new Map();
 
-  /**
-   * Returns whether to log this failure. Only failures 1, 2, 4, 8 and so on are, because `deadline` runs after every
-   * step.
-   */
+  /** Returns true if this failure should be logged: the 1st, 2nd, 4th, 8th, …, as `deadline` may fail at every step. */
   failed(hook: Hook, error: unknown): boolean {
     const count = (this.#failures.get(hook)?.count ?? 0) + 1;
     this.#failures.set(hook, { count, message: exceptionOf(error).message.slice(0, MAX_MESSAGE_LENGTH) });

@@ -16,8 +16,8 @@ export class MapTransaction {
   #recording: Recording | undefined = new Recording();
 
   /**
-   * `undefined` if any part of the state is something else, because undoing the rest would leave a state that the
-   * handler never made.
+   * Returns `undefined` unless the state consists only of `VersionedMap`s and primitives. Undoing only a part of the
+   * changes would leave an inconsistent state.
    */
   static begin(state: object, rules: HandlerRules): MapTransaction | undefined {
     if (isBareMap(state)) return new MapTransaction(state, [], [state]);
@@ -55,7 +55,7 @@ export class MapTransaction {
   }
 }
 
-/** A getter is no plain field, because it may keep its value anywhere. */
+/** True if the field is a primitive that can be restored. A getter cannot be: its value may be stored anywhere. */
 function isPlainField(field: PropertyDescriptor, { undoesScalars, undoesPrimitives }: HandlerRules): boolean {
   if (undoesPrimitives) return "value" in field && Object(field.value) !== field.value;
   const type = typeof field.value;

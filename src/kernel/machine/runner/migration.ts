@@ -28,8 +28,8 @@ import type { MachineInstance } from "./instance.ts";
 import { occasionOf } from "./steps.ts";
 
 /**
- * After the quota has refused a new index, it is built again only once the state has shrunk to this share. Each try
- * fills the quota for a moment, so it must not be repeated for each deleted row.
+ * If a new index exceeded the quota, it is built again only once the state has shrunk to this fraction. Each attempt
+ * briefly uses up the quota, so it must not be repeated for each deleted row.
  */
 const RETRY_BELOW = 0.99;
 
@@ -83,8 +83,8 @@ export function* dryRunOfMigration(machine: MachineInstance): Generator<number, 
 }
 
 /**
- * The work that keeps the indexes of the newest version ready for the switch; `undefined` if there is none now. It ends
- * with whether the switch would succeed.
+ * Returns the steps that build or update the newest version's indexes before the upgrade, or `undefined` if there is
+ * nothing to do. The generator returns whether the upgrade would succeed.
  */
 export function draftingAhead(machine: MachineInstance): Generator<number, boolean> | undefined {
   const newest = machine.chain.at(-1) as Parts;
@@ -93,7 +93,7 @@ export function draftingAhead(machine: MachineInstance): Generator<number, boole
   return machine.drafts.isBehind(machine.tables) ? followTables(machine, stepperOf(newest, "throws")) : undefined;
 }
 
-/** The work after which `upgradedState` finds the indexes of a version built; `undefined` if there is none. */
+/** Returns the steps that finish the indexes just before the upgrade to `version`; `undefined` if none are needed. */
 export function draftingForSwitch(machine: MachineInstance, version: number): Generator<number, boolean> | undefined {
   const next = machine.chain.find((one) => one.version === version);
   if (next === undefined || (version <= machine.version && !machine.missingIndex) || !hasIndexes(next))
@@ -103,7 +103,7 @@ export function draftingForSwitch(machine: MachineInstance, version: number): Ge
   return machine.drafts.isBehind(machine.tables) ? followTables(machine, step) : undefined;
 }
 
-/** Only a trial before the promise may refuse for lack of memory, because the nodes' quotas may differ. */
+/** The trial before this node agrees to an upgrade. Only it may fail on the quota, which can differ between nodes. */
 function* tryAhead(machine: MachineInstance, next: Parts): Generator<number, boolean> {
   const before = machine.tables?.bytes ?? 0;
   const limit = Math.max(machine.maxStateBytes, before);
@@ -153,7 +153,7 @@ function* followTables(machine: MachineInstance, step: Stepper): Generator<numbe
   try {
     yield* machine.drafts.follow(machine.tables, step);
   } catch {
-    // `migrate` might convert or delete the row that has failed, so only a new trial can tell.
+    // `migrate` might convert or delete the row that failed, so drop the drafts, which forces a new trial.
     machine.drafts.clear();
   }
   return true;
@@ -169,8 +169,8 @@ function stepperOf(parts: Parts, onFailure: OnFailure): Stepper {
 }
 
 /**
- * A plain state of 0.14.0 may count several times the quota. The facades of the switch would fill the heap, with no way
- * back, and so would the second plain state of a migration.
+ * False if the upgrade could exhaust the heap. A plain state written by 0.14.0 may be several times the quota, which
+ * leaves no room for the wrappers of feature level 7 (`plain/facade.ts`), or for a migration's copy.
  */
 function fitsUpgrade(machine: MachineInstance, bytes: number): boolean {
   if (bytes <= machine.maxStateBytes) return true;
@@ -211,7 +211,7 @@ function migrate(
     let state = from();
     for (const next of machine.chain) {
       const isLast = next.version === version;
-      // The later versions of a definition with `since` all do the same.
+      // The versions of a definition with `since` share their code, so the intermediate ones can be skipped.
       const changesState = isLast || next.migrate !== undefined || !standsIn(next);
       if (next.version > machine.version && next.version <= version && changesState)
         state = migratedState(next, state, how, isLast);

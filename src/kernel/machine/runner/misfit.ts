@@ -12,8 +12,8 @@ import type { MachineInstance } from "./instance.ts";
 import { missingFields, nestedMisfit } from "./new-fields.ts";
 
 /**
- * Describes the edit and its remedy; `undefined` if the state fits. A machine with its own `snapshot` decides in
- * `restore` what its state has.
+ * Returns the error message, or `undefined` if the state fits. A machine with its own `snapshot` is not checked,
+ * because its `restore` decides which fields the state has.
  */
 export function misfitOf(machine: MachineInstance): string | undefined {
   const { name, parts, chain, isUsers, rules } = machine;
@@ -22,13 +22,13 @@ export function misfitOf(machine: MachineInstance): string | undefined {
   const tables = tableNames(empty);
   const missing = missingFields(empty, machine.view());
   if (standsIn(parts)) {
-    // The switch is blocked, so handlers would use the empty table for good, beside the one that has the rows.
+    // A renamed table blocks the upgrade, so handlers would keep using the new, empty table instead of the stored one.
     const added = missing.find((field) => tables.includes(field));
     const removed = machine.tables?.names.find((table) => !tables.includes(table));
     if (added === undefined || removed === undefined) return nestedMisfit(parts, empty, machine.view());
     return `init of machine "${name}" has the new table "${added}", and lacks the stored table "${removed}". Put that back, or use previous and migrate to rename or delete it`;
   }
-  // A handler fails on a missing table, but computes with a missing field.
+  // A missing table makes handlers throw, but a missing field silently reads as `undefined`.
   const field = missing.find((field) => !tables.includes(field));
   if (field === undefined || parts !== chain.at(-1) || parts.checks?.fields === false) return undefined;
   const since = chain.find(({ writtenFor }) => writtenFor === parts.version) ?? parts;

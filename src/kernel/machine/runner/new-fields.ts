@@ -12,19 +12,19 @@ import { rowsOf } from "../tables/table.ts";
 
 export type Fields = Record<string | symbol, unknown>;
 
-/** The fields of `empty` that the state lacks. One that starts as `undefined` reads the same when it is missing. */
+/** Returns the fields of `empty` that `state` lacks, except those whose initial value is `undefined`. */
 export function missingFields(empty: object, state: object): string[] {
   if (Symbol.iterator in empty || Symbol.iterator in state) return [];
   return Object.entries(empty).flatMap(([name, value]) => (value === undefined || name in state ? [] : name));
 }
 
 /**
- * The refusal of an edit whose `init` has a field that a stored object lacks. Nothing tells a new field from a key that
- * a command has deleted, so neither adding it nor leaving it out is safe.
+ * Returns an error message if a nested object of `init` has a field that the stored object lacks. The field may be new,
+ * or a command may have deleted it, so neither adding it nor leaving it out is safe.
  */
 export function nestedMisfit({ name, checks, snapshot }: Parts, empty: Fields, state: object): string | undefined {
   if (checks?.fields === false || snapshot !== undefined) return undefined;
-  // A map's iteration includes the entries that are added meanwhile, and each object once.
+  // The map is a work queue: the loop also visits entries that are added during it, and each object only once.
   const objects = new Map([[empty, { stored: state as Fields, path: "" }]]);
   for (const [initial, { stored, path }] of objects) {
     const [field] = path === "" ? [] : missingFields(initial, stored);
@@ -41,11 +41,11 @@ export function nestedMisfit({ name, checks, snapshot }: Parts, empty: Fields, s
 
 export interface NewFields {
   readonly names: readonly string[];
-  /** A copy of the empty state. */
+  /** Returns a copy of the result of `init`. */
   copy(): Fields;
 }
 
-/** The new fields of one execution of a handler. */
+/** Lends the new fields to one execution of a handler. */
 export class BorrowedFields {
   /** The state for the handler. */
   readonly state: object;

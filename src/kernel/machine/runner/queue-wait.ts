@@ -17,13 +17,12 @@ export class QueueWait {
   readonly #tick: Viewstamp;
   readonly #isStillFull: () => boolean;
   /**
-   * The deadlines of the tick, if it was undone. A tick that has added its jobs must not run again while the queue is
-   * full.
+   * The tick's deadlines if it was rolled back. Otherwise it added its jobs, and must wait until the queue has space.
    */
   readonly #undoneFor: Deadlines | undefined;
   readonly #retries: number;
 
-  /** `undefined` unless the tick that has just ended has met a full queue. */
+  /** Returns `undefined` unless the tick that has just ended found a queue full. */
   static after(
     machine: MachineInstance,
     outbox: Outbox | undefined,
@@ -48,15 +47,15 @@ export class QueueWait {
     this.#retries = retries;
   }
 
-  /** The tick of another deadline may add no job. */
+  /** True if the queue has space, or if the deadline has changed: the tick for a new deadline may add no job. */
   isOver(deadlines: Deadlines): boolean {
     const hasMoved = this.#undoneFor?.some((time, at) => time !== deadlines[at]) === true;
     return hasMoved || !this.#isStillFull();
   }
 
   /**
-   * How long after the tick to try it again while the queue is full; `undefined` for never. A command may have removed
-   * the reason for the job, and left the deadline as it was.
+   * The delay before retrying the tick although the queue is full; `undefined` for no retry. A retry is useful only
+   * after a command has run, which may have made the job unnecessary without changing the deadline.
    */
   get retryMs(): number | undefined {
     const hasChanged = this.#machine.step.viewstamp !== this.#tick;

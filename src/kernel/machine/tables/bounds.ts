@@ -7,14 +7,14 @@
 import { type Key, type KeyPart, shapeOf } from "./keys.ts";
 import type { Direction, Rows } from "./rows.ts";
 
-/** A `cursor` is a whole key, and an `end` may be the beginning of one. `parts` are matched, not compared. */
+/** A `cursor` is a whole key, an `end` is a key or a prefix of one, and `parts` is a prefix that keys must match. */
 export type BoundKind = "cursor" | "end" | "parts";
 
 const TYPE_NAMES: Readonly<Record<string, string>> = { s: "string", n: "number", b: "bigint" };
 
 /**
- * A table may mix shapes on purpose, as with `["user", 7]` and `["tag", "red"]`, and lack one of them for a while. So a
- * part is refused only if the scan would compare it with keys that have the table's shape.
+ * A key's *shape* is the types of its parts. A table may mix shapes on purpose, as with `["user", 7]` and
+ * `["tag", "red"]`. So a bound is refused only if the stored keys that it would be compared with have another shape.
  * @throws {TypeError} if the first and the last key have one shape, and the bound does not fit it
  */
 export function checkBound(rows: Rows, bound: Key, kind: BoundKind, what: string): void {
@@ -26,7 +26,7 @@ export function checkBound(rows: Rows, bound: Key, kind: BoundKind, what: string
   const at = [...given].findIndex((type, index) => type !== shape[index]);
   const shared = bound.slice(0, at);
   if (kind === "parts") {
-    // A value of another type may stand for "none", and then rightly matches no row.
+    // A value of another type may mean "none". Refuse it only if it would match after conversion, like "2" for 2.
     const meant = converted(bound[at]!, shape[at]!);
     if (meant === undefined) return;
     shared.push(meant);
@@ -37,7 +37,7 @@ export function checkBound(rows: Rows, bound: Key, kind: BoundKind, what: string
   throw new TypeError(`${what} must fit ${shapeText(shape)}, but is ${shapeText(shapeOf(bound))}`);
 }
 
-/** @throws {TypeError} if the end is no key but the beginning of one, which `between` would leave out */
+/** @throws {TypeError} if `end` is only a prefix of a stored key, because `between` would omit that key */
 export function checkUpperEnd(rows: Rows, end: Key): void {
   if (typeof end !== "object" || (firstWith(rows, end, "entries")?.length ?? 0) <= end.length) return;
   throw new TypeError(
@@ -45,7 +45,7 @@ export function checkUpperEnd(rows: Rows, end: Key): void {
   );
 }
 
-/** An infinite number stands for any rest, also as the row's key in the entry of an index. */
+/** Returns the shape that keys must begin with. It ends at an infinite number, which matches any remaining parts. */
 function shapeOfBound(bound: readonly unknown[], kind: BoundKind): string {
   const shape = shapeOf(bound as Key);
   const open = bound.findIndex((part) => part === Number.POSITIVE_INFINITY || part === Number.NEGATIVE_INFINITY);
@@ -53,7 +53,7 @@ function shapeOfBound(bound: readonly unknown[], kind: BoundKind): string {
   return kind === "cursor" ? shape : shape.slice(0, -1);
 }
 
-/** The value of that type which has the same text. */
+/** Converts a part to `type`, as from "2" to 2. Returns `undefined` if no value of that type has the same text. */
 function converted(part: KeyPart, type: string): KeyPart | undefined {
   const text = String(part);
   if (type === "s") return text;
@@ -65,7 +65,7 @@ function firstWith(rows: Rows, parts: readonly KeyPart[], direction: Direction):
   return rows.scan(direction, parts, true, parts).next().value?.[0] as readonly KeyPart[] | undefined;
 }
 
-/** As a user writes it: the entry of an index is its parts, followed by the row's key. */
+/** Formats a shape for an error message. An index entry is shown as its parts, followed by the row's key. */
 function shapeText(shape: string): string {
   const names = (types: string): string[] => [...types].flatMap((type) => TYPE_NAMES[type] ?? []);
   const [parts, arrayKey] = shape.split("K");

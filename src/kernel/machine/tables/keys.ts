@@ -11,7 +11,7 @@ export type Key = KeyPart | readonly KeyPart[];
 
 const ARRAY_BYTES = 72;
 
-/** Sorts after every part of a key, because "symbol" is the last of the types' names. All copies of this package share it. */
+/** Sorts after every key part, because types are ordered by name. Shared by all copies of this package. */
 const LAST_PART = /* @__PURE__ */ Symbol.for("viewstamp.lastPart") as unknown as KeyPart;
 
 /** A bound after every key that begins with these parts, and before every later one. */
@@ -25,8 +25,8 @@ export function kindOfKey(key: Key): string {
 }
 
 /**
- * A letter for the type of each part of an array, and a full stop. So the shape of a key's beginning, without that stop,
- * begins the shape of the key. `k` and `K` stand for the boolean in the entry of an index.
+ * Returns one letter for the type of each part, then a full stop: `["a", 1]` gives "sn.". Without the stop, the shape
+ * of a prefix is a prefix of the key's shape. `k` and `K` are the `false` and `true` in an index entry.
  */
 export function shapeOf(key: Key): string {
   let shape = "";
@@ -38,7 +38,7 @@ export function isKeyPart(part: unknown): part is KeyPart {
   return typeof part === "string" || typeof part === "bigint" || (typeof part === "number" && !Number.isNaN(part));
 }
 
-/** @throws {TypeError} if the value is no key */
+/** @throws {TypeError} if the value is not a valid key */
 export function checkKey(key: unknown): void {
   if (!Array.isArray(key)) checkPart(key);
   else for (const part of key) checkPart(part);
@@ -66,7 +66,7 @@ function compareUnequal(a: Key, b: Key): number {
   return typeof a < typeof b ? -1 : 1;
 }
 
-/** -0 becomes 0. The codec refuses a bigint that no snapshot could store, and detaches a substring from its source. */
+/** Copies a key for storage. -0 becomes 0, an oversized bigint throws, and a substring stops retaining its source. */
 export function ownKey(key: Key): Key {
   if (typeof key === "object") return key.map(ownKey) as KeyPart[];
   if (typeof key === "number") return key + 0;

@@ -17,29 +17,29 @@ import { type Packed, type Rows, unpack } from "./rows.ts";
 import { fullName, TableState } from "./table-state.ts";
 
 const MAX_PAGE_ROWS = 100;
-/** More than the encoding of a page, or of an entry, takes besides keys and rows. */
+/** An upper bound on the encoding overhead of a page, and of each entry. */
 const FRAMING_BYTES = 64;
 
 export interface TableInfo {
   readonly machine: string;
   /** An index is listed as `TABLE.INDEX`. Its keys are `[parts, key]`, and its rows are those of its table. */
   readonly table: string;
-  /** Absent from the answer of an older node. */
+  /** Absent from the answer of a 0.16.0 node. */
   readonly isIndex?: boolean;
   readonly rows: number;
-  /** The memory that the quota counts. That of an index is without the rows of its table. */
+  /** The memory that the quota counts. For an index, this excludes the rows of its table. */
   readonly bytes: number;
   /** The `typeof` of its keys. */
   readonly keyType: string;
 }
 
 export interface TablePage {
-  /** A row is encoded, because it may be nested deeper than a reply. It is absent if it is too large for one. */
+  /** `row` stays encoded, because it may be nested deeper than a reply allows. It is omitted if it is too large. */
   readonly entries: readonly { readonly key: unknown; readonly bytes: number; readonly row?: Uint8Array }[];
   readonly hasMore: boolean;
 }
 
-/** `undefined` for any other call. */
+/** Returns the encoded reply, or `undefined` if the call is neither `tables` nor `rows`. */
 export function answerAboutTables(
   call: Call,
   runners: readonly MachineRunner[],
@@ -112,7 +112,7 @@ function* scanOf({ rows, indexed }: NamedRows, from?: Key, after?: Key): Generat
   }
 }
 
-/** An operator gives `[parts, key]`, as it is listed, or only parts. */
+/** Parses a position in an index: either `[parts, key]`, as in the listing, or only the parts. */
 function positionOf(given: unknown): Key | undefined {
   if (given === undefined) return undefined;
   if (!Array.isArray(given)) throw new TypeError('a position in an index is an array of parts, such as ["ada"]');
@@ -121,7 +121,7 @@ function positionOf(given: unknown): Key | undefined {
   return isEntry ? entryOf(given[0] as KeyPart[], given[1] as Key) : given;
 }
 
-/** A reply carries no holes, so an array that has any is shown as an object with its indexes as keys. */
+/** A reply cannot encode a sparse array, so such an array is shown as an object with its indexes as keys. */
 function shownRow(row: Packed, maxBytes: number): Uint8Array | undefined {
   if (row.length > maxBytes) return undefined;
   const value = deepCopy(unpack(row), { kindOf: (part) => (indexesIfHoles(part) ? "Object" : kindOf(part)) });

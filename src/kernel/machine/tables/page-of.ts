@@ -7,11 +7,11 @@ import { MachineError } from "../../protocol/errors.ts";
 import { DEFAULT_PAGE_SIZE, INVALID_PAGE, MAX_PAGE_SIZE, type Page, type PageRequest } from "../../protocol/page.ts";
 import { ON_ENTRY } from "./table.ts";
 
-/** A page with a fixed end is split above twice its size. The rest is headroom, so that it stays whole meanwhile. */
+/** A page with a fixed end is split at twice its size, but cut only at three times, so it stays whole until split. */
 const SPLIT_FACTOR = 2;
 const CUT_FACTOR = 3;
 
-/** A deploy can reverse a list, whose old positions would then give pages that overlap. */
+/** Includes the direction, because a deploy may reverse a list, and old cursors would then give overlapping pages. */
 type Cursor = readonly [position: unknown, isReversed: boolean];
 
 /**
@@ -71,7 +71,7 @@ export function pageOf<Item>(
   }
   const goesOn = found.length > items.length;
   const next = goesOn || items.length > SPLIT_FACTOR * size ? found[size - 1] : undefined;
-  // A scan that begins at a cursor must agree with this one. One that counts its entries, as `take` does, disagrees.
+  // Check that a scan from the cursor agrees with this scan. It does not if the user's scan uses `take` or `drop`.
   const hasItem = (from: unknown, to: unknown): boolean => Iterator.from(scan(rangeOf(from, to))).some(() => true);
   if (next !== undefined && !hasItem(next, found[size])) throw unusableScan();
   if (!goesOn && items.length > 0 && hasItem(found.at(-1), following ?? through)) throw unusableScan();

@@ -16,7 +16,7 @@ import { rowsOf, Table } from "./table.ts";
 import { type IndexSource, indexesIn, TableState } from "./table-state.ts";
 
 export interface Rebuilding {
-  /** Below feature level 9 an index enters the running hash, and the other replicas lack what the snapshot lacks. */
+  /** False below feature level 9, where indexes are hashed: building a missing one would make this replica differ. */
   readonly buildsMissing: boolean;
   readonly log: (text: string) => void;
 }
@@ -28,7 +28,7 @@ interface RestoredIndex extends IndexDefinition {
   entries: Rows | undefined;
 }
 
-/** Takes the values of a snapshot that follow its format. */
+/** Consumes the values of a snapshot that come after the format name. */
 export class TableRestoration {
   readonly #parts: Parts;
   readonly #rebuilding: Rebuilding;
@@ -109,7 +109,7 @@ export class TableRestoration {
         this.#find(table, name) === undefined || this.#find(table, name)!.entries !== undefined;
       return [table, Object.fromEntries(Object.entries(functions).filter(isKept))];
     });
-    // Decoded fields have only the kinds and the holes that their bytes gave them.
+    // `KEEPS_ALL` is safe at any feature level: decoded fields contain only what the snapshot's format could store.
     return new TableState(this.#state, KEEPS_ALL).index(Object.fromEntries(declared), this.#source, "unreadable");
   }
 
@@ -128,7 +128,7 @@ function load(bytes: Uint8Array, rows: Rows, checks: readonly IndexCheck[]): voi
   for (const slice = new RowReader(bytes); slice.left > 0;) {
     const key = readValue(slice) as Key;
     const row = slice.row();
-    // The copy has no spare capacity.
+    // `slice` drops the decoded array's spare capacity, which saves memory.
     rows.load(typeof key === "object" ? key.slice() : key, row);
     for (const check of checks) check.add(key, row);
   }

@@ -36,7 +36,7 @@ export function pack(bytes: Uint8Array): Packed {
   return packBytes(bytes, MAX_PACKED_STRING);
 }
 
-/** Longer strings in a table are mostly ids and texts, which would only pass through the cache of names. */
+/** Only strings up to this length use the decoder's string cache. Longer ones are mostly unique ids and texts. */
 const MAX_NAME_BYTES = 12;
 
 /** Reads a row, or a slice of a snapshot. */
@@ -45,7 +45,7 @@ export class RowReader extends StoredReader {
     return byteLength > MAX_NAME_BYTES ? this.utf8(byteLength) : this.name(byteLength);
   }
 
-  /** Like `pack`, for a row that follows its length. */
+  /** Reads a length-prefixed row, and packs it. */
   row(): Packed {
     const length = this.varuint();
     return length > MAX_PACKED_STRING ? pack(this.bytes(length)) : length === 0 ? "" : this.latin1(length);
@@ -59,7 +59,7 @@ export function unpack(row: Packed): unknown {
 /** `clear` replaces the contents as a whole, which takes constant time to undo. */
 interface Contents {
   readonly map: VersionedMap<Key, Packed>;
-  /** The type of every key. It means nothing while the map is empty. */
+  /** The type of every key. Ignored while the map is empty. */
   readonly keyType: string;
 }
 
@@ -71,13 +71,13 @@ interface Transaction {
   readonly undo: [Key, Packed | undefined][];
 }
 
-/** Learns what live queries read from the rows of a primary's state, and what is written to them. */
+/** Is told of each read and write, in order to track which live queries a write affects. */
 export interface RowsWatcher {
   usedKeyType(type: string): void;
-  /** The read depends on whether `Rows.shape` begins with this. */
+  /** The query passed a bound of this shape, so it may throw if `Rows.shape` no longer begins with it. */
   usedBound(shape: string): void;
   readKey(key: Key): void;
-  /** The scan narrows the returned range to the keys that it has passed. `undefined` while no live query runs. */
+  /** Returns the recorded range, which the scan narrows to the keys that it visits; `undefined` if not recording. */
   readRange(low: Key | undefined, high: Key | undefined, except: Key | undefined): KeyRange | undefined;
   readSize(): void;
   readAll(): void;
@@ -88,12 +88,12 @@ export interface RowsWatcher {
 }
 
 export class Rows {
-  /** A fork has none. */
+  /** Not copied by `fork`. */
   watcher: RowsWatcher | undefined = undefined;
   #contents: Contents = emptyContents("string");
   #bytes = 0;
   #digest = 0;
-  /** Rows are `free` until they belong to a state. From then on only a transaction changes them. */
+  /** `free` rows belong to no state yet, and can always be written. The rows of a state need a transaction. */
   #access: "free" | "readOnly" | Transaction = "free";
   #changes = 0;
   readonly #checkKey: (key: unknown) => void;
@@ -117,12 +117,12 @@ export class Rows {
     return this.#digest >>> 0;
   }
 
-  /** No live query's read set records this. */
+  /** Reading this is not reported to the watcher. */
   get firstKey(): Key | undefined {
     return firstEntry(this.#contents.map)?.[0];
   }
 
-  /** The shape of the first and the last key, if both are arrays and have the same. */
+  /** The shape (see `shapeOf`) of the first and the last key, if both are arrays of the same shape. */
   get shape(): string | undefined {
     const { map, keyType } = this.#contents;
     if (keyType !== "array" || map.size === 0) return undefined;
@@ -136,7 +136,7 @@ export class Rows {
     return this.#contents.map.get(key);
   }
 
-  /** Stores a row, or deletes it. Returns whether the key had one. `known` is that row, if the caller has just read it. */
+  /** Stores or deletes a row, and returns whether the key existed. Pass the old row as `known` to save a lookup. */
   write(key: Key, row: Packed | undefined, known?: Packed): boolean {
     const transaction = this.#beginWrite();
     const old = known ?? this.get(key);
@@ -154,9 +154,7 @@ export class Rows {
     return old !== undefined;
   }
 
-  /**
-   * Adds a row to `free` rows. The key must be new, and is stored without a copy. This is fastest in ascending order.
-   */
+  /** Adds a row while the rows are `free`. The key must be new, and is not copied. Fastest in ascending order. */
   load(key: Key, row: Packed): void {
     if (this.size === 0) this.#contents = emptyContents(kindOfKey(key));
     append(this.#contents.map, key, row);
@@ -235,12 +233,12 @@ export class Rows {
     return treeOf(this.#contents.map);
   }
 
-  /** Whether both stem from one `fork`, and neither has been written since. */
+  /** True if one is a `fork` of the other, or both are forks of the same rows, and neither has been written since. */
   isCopyOf(other: Rows): boolean {
     return this.tree === other.tree;
   }
 
-  /** Each key with its old and its new row, except for most of those that a `fork` has left shared. */
+  /** Yields `[key, old row, new row]` for each changed key, and for a few unchanged keys. */
   differencesFrom(old: Rows): Iterator<[Key, Packed | undefined, Packed | undefined], undefined> {
     return differences(old.tree, this.tree, compareKeys);
   }

@@ -30,16 +30,16 @@ export const MAX_FIELD_BYTES: number = 16 * 1024;
 
 /** The first value of a snapshot. */
 const TABLES_FORMAT = "tables 1";
-/** The same, but its rows and fields may have the marks of feature level 7. */
+/** From feature level 7: rows and fields may contain a `Buffer` or an object without a prototype. */
 const MARKED_TABLES_FORMAT = "tables 2";
-/** The same, but their arrays may have the holes of feature level 8. */
+/** From feature level 8: arrays may also have empty slots. */
 const HOLEY_TABLES_FORMAT = "tables 3";
 
 export function isTablesFormat(value: unknown): boolean {
   return value === TABLES_FORMAT || value === MARKED_TABLES_FORMAT || value === HOLEY_TABLES_FORMAT;
 }
 
-/** Replicas compare digests of the slices, so this is part of the format. */
+/** Replicas compare digests of the slices, so this size cannot change. */
 const SLICE_BYTES = 16 * 1024;
 
 type Fields = Record<string, unknown>;
@@ -47,10 +47,10 @@ type Fields = Record<string, unknown>;
 /** `indexes` of a definition. */
 export type DeclaredIndexes = Readonly<Record<string, Readonly<Record<string, IndexFunction>> | undefined>>;
 
-/** An index that was built earlier, if there is one, for the table of that name. */
+/** Returns an earlier build of this index, if there is one, from which a new build can continue. */
 export type IndexSource = (table: string, index: IndexDefinition) => BuiltIndex | undefined;
 
-/** What follows if a build meets a row for which the function fails. */
+/** What a build does if the index function fails for a row: throw, or mark the index as unreadable. */
 export type OnFailure = "throws" | "unreadable";
 
 /** The rows of a table, or the hidden table that stores one of its indexes. */
@@ -67,7 +67,7 @@ export interface TableField {
   readonly rows: Rows;
 }
 
-/** The fields that are tables. Runs no getter, because a state without tables may have any. */
+/** Returns the names of the fields that are tables. Never runs a getter, which a state without tables may have. */
 export function tableNames(state: object): readonly string[] {
   if (Symbol.iterator in state) return [];
   return Object.keys(state).filter((name) => rowsOf(Object.getOwnPropertyDescriptor(state, name)?.value) !== undefined);
@@ -77,7 +77,7 @@ export function hasTables(state: object): boolean {
   return tableNames(state).length > 0;
 }
 
-/** In the order of their names, which that of the declaration must not affect. */
+/** Returns a table's indexes sorted by name, so that the order of their declaration has no effect. */
 export function indexesIn(declared: DeclaredIndexes, table: string): IndexDefinition[] {
   const functions = (Object.hasOwn(declared, table) && declared[table]) || {};
   return Object.keys(functions)
@@ -90,11 +90,11 @@ export function fullName({ name, index }: Omit<StoredTable, "rows">): string {
 }
 
 export class TableState {
-  /** Set while live queries have read sets. It gets each `view`. */
+  /** Called with each result of `view`. Set while the reads of live queries are tracked. */
   onView: ((view: Fields) => void) | undefined;
   #tables: readonly TableField[] = [];
   #stored: readonly StoredTable[] = [];
-  /** `undefined` until `index`. A state that a migration only passes through never gets that far. */
+  /** `undefined` until `index` is called, which never happens for an intermediate state of a migration. */
   #declared: DeclaredIndexes | undefined;
   /** The encoded state with `null` for each table, which keeps the order of the fields. */
   #fields!: Uint8Array;
@@ -104,7 +104,7 @@ export class TableState {
     const prototype: unknown = Object.getPrototypeOf(state);
     if (prototype !== null && Object.getPrototypeOf(prototype) !== null)
       throw new TypeError("a state with tables must be a plain object, not an instance of a class");
-    // With copies, a table that `init` returns every time is not shared between states.
+    // Copy the tables, in case `init` returns the same `Table` object every time.
     this.commit(withCopiedTables(state), keeping);
   }
 
@@ -112,7 +112,7 @@ export class TableState {
     return this.#stored.reduce((sum, { rows }) => sum + rows.bytes, this.#fields.length);
   }
 
-  /** Each commit replaces the array. */
+  /** Each commit replaces this array, and never modifies it. */
   get encodedFields(): Uint8Array {
     return this.#fields;
   }
@@ -130,7 +130,7 @@ export class TableState {
     return this.#stored;
   }
 
-  /** Of the fields and all rows. Below feature level 9, the indexes count too. */
+  /** Returns a digest of the fields and all rows. Below feature level 9, it includes the indexes. */
   digest({ derivesIndexes }: HandlerRules): number {
     let digest = crc32(this.#fields);
     for (const { rows } of derivesIndexes ? this.#tables : this.#stored) digest = mixed(digest, rows.digest);
@@ -155,7 +155,7 @@ export class TableState {
   }
 
   /**
-   * Completes a new state with its machine's indexes. They are built now, as far as `source` and the tables lack them.
+   * Builds the declared indexes of a new state, reusing what `source` or the tables already have.
    * @throws {TypeError} if the function of an index fails
    */
   index(declared: DeclaredIndexes, source?: IndexSource, onFailure?: OnFailure): this {
@@ -166,7 +166,7 @@ export class TableState {
     return this;
   }
 
-  /** A table without an item in `indexes` keeps those that it has. */
+  /** Sets the tables. `indexes[i]` replaces the indexes of `tables[i]`, unless it is `undefined`. */
   #adopt(tables: readonly TableField[], indexes: readonly (readonly Index[] | undefined)[]): void {
     for (const [at, own] of indexes.entries()) if (own !== undefined) indexesOf(tables[at]!.table)?.declare(own);
     this.#tables = tables;
@@ -180,7 +180,7 @@ export class TableState {
     for (const { rows } of this.#stored) rows.begin();
   }
 
-  /** Makes a view the state. @throws if no snapshot could restore it, and then commits nothing */
+  /** Stores a handler's view as the new state. @throws if it cannot be encoded, and then commits nothing */
   commit(view: object, keeping: Keeping): void {
     const fields: Fields = withPrototypeOf(view, { ...view });
     const tables: TableField[] = [];
@@ -240,7 +240,7 @@ function isSameField(a: TableField, b: TableField): boolean {
   return a.rows === b.rows && a.name === b.name;
 }
 
-/** Changes nothing. */
+/** Returns the table's declared indexes, fully built. Does not modify the table. */
 function completeIndexes(
   { name, table, rows }: TableField,
   declared: DeclaredIndexes,
@@ -250,9 +250,9 @@ function completeIndexes(
   return indexesIn(declared, name).map((index) => {
     const kept = indexesOf(table)?.built().get(index.partsOf);
     const build = new IndexBuild(index, rows, source?.(name, index) ?? kept).complete();
-    // Not `build.check`, because replicas differ in what `source` has.
+    // Not `build.check`, whose result depends on `source`, which differs between replicas.
     if (onFailure === "throws" && (kept === undefined || isReadable(kept.entries))) checkReadable(build, rows);
-    // The build's basis is left behind, or it would keep every row that is replaced later.
+    // Do not return the build itself: its `basis` would keep every old row in memory.
     return { ...index, entries: build.entries };
   });
 }

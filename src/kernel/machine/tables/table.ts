@@ -101,7 +101,7 @@ export interface IndexScanOptions<Parts extends readonly unknown[], Key> extends
 /** Not a private field, because a machine and its node may have loaded different copies of this package. */
 const ROWS: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.rows");
 const INDEXES: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.indexes");
-/** The option of a scan by which `pageOf` learns where a page ends. A spread of the options keeps it. */
+/** A hidden scan option: a callback through which `pageOf` learns each entry's cursor. It survives a spread. */
 export const ON_ENTRY: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.onEntry");
 
 /**
@@ -142,7 +142,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
       [Symbol.for("nodejs.util.inspect.custom")]: { value: asMap },
     });
     if (source === undefined) for (const [key, row] of entries) this.set(key, row);
-    // No snapshot would contain what `table[key] = row` stores.
+    // Make `table[key] = row` throw, because no snapshot would contain that row.
     Object.preventExtensions(this);
   }
 
@@ -309,7 +309,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
     return copies(this, this.#rows.snapshot());
   }
 
-  /** The scan itself refuses what is no key. */
+  /** Checks only an array key here. `Rows.scan` rejects any invalid key. */
   #start(from: unknown): AnyKey | undefined {
     const own = copyOf(from as AnyKey | undefined);
     return Array.isArray(own) && own.every(isKeyPart) ? fitting(this.#rows, own, "end", "the start of a scan") : own;
@@ -328,7 +328,7 @@ export function rowsOf(value: unknown): Rows | undefined {
   return typeof value === "object" ? (value as { [ROWS]?: Rows } | null)?.[ROWS] : undefined;
 }
 
-/** `undefined` unless the value is a table, and for a table of a copy of this package that has no indexes. */
+/** `undefined` unless the value is a table, or if it comes from an older copy of this package without indexes. */
 export function indexesOf(value: object): TableIndexes | undefined {
   return (value as { [INDEXES]?: TableIndexes })[INDEXES];
 }
@@ -360,7 +360,7 @@ function directionOf(method: "prefix" | "between" | "by", options: ScanOptions<u
   return reverse ? "reversed" : "entries";
 }
 
-/** The place among an index's entries after which a scan begins. No entry consists of parts alone. */
+/** Returns the position after which an index scan begins. `from` is inclusive, as no entry equals its bare parts. */
 function positionOf(
   entries: Rows,
   direction: Direction,
@@ -380,7 +380,7 @@ function entryArgument(entries: Rows, cursor: unknown, what: string): AnyKey | u
   return fitting(entries, entry, "cursor", what);
 }
 
-/** Tells the option `ON_ENTRY`, if there is one, the cursor of each entry that the scan reaches, and its direction. */
+/** Calls the `ON_ENTRY` option, if it is set, with the cursor and direction of each entry that the scan reaches. */
 function reported<Found extends [key: AnyKey, row: Packed, entry?: AnyKey]>(
   scan: IteratorObject<Found, undefined>,
   options: object | undefined,
