@@ -19,7 +19,6 @@ import { refuseForeign } from "./data-owner.ts";
 import { refuseData, refuseHold } from "./data-versions.ts";
 import { storageFailure } from "./failures.ts";
 
-/** What a node starts with. */
 export interface Booted {
   readonly durable: StoredData;
   /** The stored entries that change machine versions. */
@@ -29,7 +28,7 @@ export interface Booted {
   readonly mayBootstrap: boolean;
   /** The storage was empty, or its data has just been quarantined. */
   readonly isNew: boolean;
-  /** The longest pause that restoring the newest snapshot has cost, in milliseconds. */
+  /** The longest time for which restoring the snapshot blocked the event loop, in milliseconds. */
   readonly restorePauseMs: number;
 }
 
@@ -39,7 +38,7 @@ interface Booting {
   readonly coreFactory: CoreFactory;
 }
 
-/** `stored` is what opening the storage has read. Throws a `ViewstampError`; anything else is a bug. */
+/** `stored` is the data read when the storage opened. Any error other than a `ViewstampError` is a bug. */
 export function* boot(lifetime: Booting, { history, ...stored }: StoredData): Steps<Booted> {
   const { setup, machine } = lifetime;
   const foreign = refuseForeign(setup.id, stored);
@@ -60,10 +59,10 @@ export function* boot(lifetime: Booting, { history, ...stored }: StoredData): St
   return { durable, upgrades, incarnation: identity.incarnation, mayBootstrap, isNew, restorePauseMs };
 }
 
-/** The entries that are scanned in one event-loop iteration. */
+/** The number of entries to scan in one event-loop iteration. */
 const SCAN_ENTRIES = 16_384;
 
-/** Scans the log in slices, because it may be long. */
+/** Returns the log's `upgrade` entries. The log may be long, so the scan yields to the event loop. */
 function* findUpgrades(environment: Environment, entries: readonly Entry[]): Steps<readonly Entry[]> {
   const found: Entry[] = [];
   for (let index = 0; index < entries.length; index++) {
@@ -74,7 +73,7 @@ function* findUpgrades(environment: Environment, entries: readonly Entry[]): Ste
   return found;
 }
 
-/** Gives empty storage a new incarnation, which is durable before any peer learns of it. */
+/** Stores a new incarnation id in empty storage. The id must be durable before any peer learns of it. */
 function* createIdentity(
   { storage, environment }: ReplicaSetup,
   durable: DurableState,
@@ -88,7 +87,7 @@ function* createIdentity(
   return identity;
 }
 
-/** Returns the longest pause. Each chunk is read while the previous one is restored. */
+/** Restores the snapshot, reading one chunk ahead. Returns the longest time that one step blocked the event loop. */
 function* restore({ setup, machine, coreFactory }: Booting, { at, chunks }: SnapshotInfo): Steps<number> {
   const { storage, environment, limits } = setup;
   const restoration = coreFactory.restore(at);

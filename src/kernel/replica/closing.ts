@@ -18,14 +18,12 @@ export interface Closing {
   readonly waitsForStore: boolean;
 }
 
-/** Messages that have not been delivered by then are dropped. */
+/** How long connections have to deliver their queued messages before the listener is closed. */
 const LEAVE_MS = 1_000;
-/** The deadline for the whole shutdown, because the disk or the network may hang. */
+/** The deadline for the whole shutdown. */
 const CLOSE_MS = 3_000;
 
-/**
- * Shuts the node down. Returns a function that stops the wait for the storage beyond the deadline (`waitsForStore`).
- */
+/** Shuts the node down. Calling the returned function cancels `waitsForStore`, so that the deadline applies again. */
 export function closeDown({ environment, leave, listener, store, waitsForStore }: Closing, done: Done): () => void {
   let failure: Error | undefined;
   let mustWait = waitsForStore;

@@ -7,8 +7,8 @@ import type { DurableState } from "../protocol/storage.ts";
 import type { NodeId } from "../protocol/view.ts";
 
 /**
- * Why this node must not start on this data, or `undefined`. The votes and the log in it count only under their owner's
- * id, and the owner would lose them. Data that no view mentions yet may be used by any node.
+ * Returns an error if the data belongs to another node. Its votes and log are valid only under that node's id, and that
+ * node would lose them. Any node may use data whose incarnation is not in the stored view.
  */
 export function refuseForeign(id: NodeId, { identity, view }: DurableState): ViewstampError | undefined {
   const known = [...(view?.members ?? []), ...(view?.acceptors ?? [])];

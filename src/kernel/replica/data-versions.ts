@@ -1,6 +1,7 @@
 /**
- * Stops a node from starting on data whose machine versions it cannot serve. Either its build lacks a version that the
- * data needs, or `upgradeAfterMs` would delay an upgrade that the build cannot work without.
+ * Stops a node from starting on data whose machine versions it cannot serve. Either its *build* (its release and
+ * machine definitions) lacks a version that the data needs, or `upgradeAfterMs` would delay an upgrade that the build
+ * cannot work without.
  * @module
  */
 
@@ -27,8 +28,8 @@ import { ROLLBACK_FLOOR } from "../protocol/release.ts";
 import type { DurableState } from "../protocol/storage.ts";
 
 /**
- * Why this build must not start on this data, or `undefined`. `upgrades` are the stored entries that change versions.
- * The snapshot's versions are checked when it is restored.
+ * Returns an error if this build cannot run the stored data. `upgrades` are the log's entries that change versions. The
+ * snapshot's versions are checked later, when it is restored.
  */
 export function refuseData(
   build: Build,
@@ -57,9 +58,9 @@ export function refuseData(
 }
 
 /**
- * Refuses a start whose upgrade hold (the delay that allows a rollback) cannot be honoured. Data that is older than
- * `ROLLBACK_FLOOR` must be upgraded at once, which conflicts with `upgradeAfterMs`. And a definition with `since` needs
- * the feature `edits`, which may still be on hold. The machine runs the versions of the snapshot, if there is one.
+ * Returns an error if the upgrade hold (the delay that allows a rollback) would block an upgrade that this build needs.
+ * Data older than `ROLLBACK_FLOOR` must be upgraded at once, which conflicts with `upgradeAfterMs`. A definition with
+ * `since` needs the feature `edits`, which may be on hold. Call this after any snapshot has been restored.
  */
 export function refuseHold(
   { upgradeAfterMs, floorVersions = [] }: CoreOptions,
@@ -67,7 +68,7 @@ export function refuseHold(
   upgrades: readonly Entry[],
   { versions: restored, build: { edits } }: Pick<MachineUpgrades, "versions" | "build">,
 ): ViewstampError | undefined {
-  // A learner without a snapshot knows only the versions with which its cluster once began.
+  // A non-member without a snapshot knows only its cluster's first versions, which may be long out of date.
   if (upgradeAfterMs === 0 || (durable.snapshot === undefined && !isMember(durable))) return undefined;
   const { origin = [], promised = [] } = durable.machines ?? {};
   const logged = upgrades.map(({ body }) => decodeUpgrade(body).to);
@@ -90,8 +91,8 @@ function isMember({ identity, view }: DurableState): boolean {
 }
 
 /**
- * Raises each promised version to the oldest that this build has. A node that missed an upgrade runs newer versions
- * than it promised. This is safe because the log's origin or the snapshot is still checked against the build.
+ * Raises each promised version to at least the oldest that this build supports: a node that missed an upgrade may run
+ * newer versions than it promised. This is safe because the stored log or snapshot is still checked against the build.
  */
 function stillBinding(promised: readonly MachineVersion[], supported: readonly SupportedVersions[]): MachineVersion[] {
   const oldest = oldestOf(supported);

@@ -1,6 +1,6 @@
 /**
  * Times the handlers and hooks of the machines, and warns of those that block the node for long. A blocked node misses
- * heartbeats, and the cluster may take it for dead (docs/internals/resources.md#slow-handlers).
+ * heartbeats, and the cluster may suspect it of having failed (docs/internals/resources.md#slow-handlers).
  * @module
  */
 
@@ -28,17 +28,17 @@ const STARVED =
 const OF_ENTRIES: ReadonlySet<MachineWork> = new Set(["command", "tick", "sessionEnded"]);
 
 const WARN_EVERY_MS = 60_000;
-/** `status` names this many handlers, the latest ones. */
+/** How many slow handlers `status` lists. The most recent ones are kept. */
 const MAX_REPORTED = 4;
 
 export class HandlerWatch implements Stopwatch, HandlerTime {
-  /** The `Stepper` resets this for each event-loop iteration. */
+  /** The time spent in handlers during this event-loop iteration. The `Stepper` resets it. */
   spentMs = 0;
-  /** Set once the core runs. */
+  /** `undefined` until the replication logic has started. */
   progress: ProgressRecord | undefined;
   readonly #environment: Environment;
   readonly #options: CoreOptions;
-  /** The machines that are not built in. */
+  /** The names of the user's machines, as opposed to the built-in machines. */
   readonly #users: string[] | undefined;
   readonly #warn: (text: string) => void;
   /** The last long pause of each handler, oldest first. */
@@ -59,7 +59,7 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
     return this.spentMs >= this.budgetMs;
   }
 
-  /** How long to leave handlers waiting once their time is used up. It costs them at most 5 %. */
+  /** How long handlers must wait after using up `budgetMs`. This costs at most 5 % of their throughput. */
   get restMs(): number {
     return Math.min(this.spentMs / 20, this.#options.heartbeatMs);
   }
@@ -75,7 +75,7 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
     return result;
   }
 
-  /** Describes the long pauses of the last minutes; empty if there were none. */
+  /** Describes the long pauses of the last ten minutes; empty if there were none. */
   get problem(): string {
     const since = this.#environment.now() - RECENT_MS;
     return [...this.#pauses.values()].flatMap(({ text, at }) => (at > since ? text : [])).join("; ");
@@ -87,7 +87,7 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
 
   #report(machine: string, work: MachineWork, name: string | undefined, ms: number): void {
     const isUsers = this.#isUsers(machine);
-    // A built-in migration runs once and leaves nothing to fix. The `upgraded` event has its pause.
+    // A built-in migration runs once, and the user cannot speed it up. The `upgraded` event reports its pause.
     if (!isUsers && work === "migrate") return;
     const what = handlerText(machine, work, name);
     const text = `${what} blocked this node for ${Math.round(ms)} ms (suspectMs is ${this.#options.suspectMs}): ${isUsers ? REMEDIES[work] : STARVED}`;
@@ -102,7 +102,7 @@ export class HandlerWatch implements Stopwatch, HandlerTime {
   }
 }
 
-/** The name comes from a client, and need not be that of a handler. */
+/** `name` comes from a client and may be any string, so it is shortened and stripped of control characters. */
 function handlerText(machine: string, work: MachineWork, name: string | undefined): string {
   return `${work}${name === undefined ? "" : ` "${name.slice(0, 80).replace(/\p{C}/gu, "?")}"`} of machine "${machine}"`;
 }

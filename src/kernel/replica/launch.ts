@@ -16,7 +16,7 @@ import type { ReplicaOptions } from "./setup/options.ts";
 import { setupOn } from "./setup/resolve.ts";
 import { type NodePlan, startNode } from "./start.ts";
 
-/** A running node, as `startReplica` gives it. */
+/** A running node, as returned by `startReplica`. */
 export interface Replica extends AsyncDisposable {
   /** The node's id. */
   readonly id: NodeId;
@@ -31,9 +31,9 @@ export interface Replica extends AsyncDisposable {
   status(): Promise<NodeStatus>;
   /**
    * Answers a request to the node's HTTP routes, for mounting in hono, `Bun.serve` or `Deno.serve`. The routes are at
-   * the root and under the path of the node's address. It does not take WebSocket upgrades.
-   * @throws {ViewstampError} `InvalidOptions` if the node has neither `secret` nor `allowAnonymous`, or is one of
-   * `viewstamp/kernel`, which has no routes
+   * the root and under the path of the node's address. It does not accept WebSocket upgrades.
+   * @throws {ViewstampError} `InvalidOptions` if the node has neither `secret` nor `allowAnonymous`, or was started
+   * from `viewstamp/kernel`, which has no routes
    */
   readonly fetch: (request: Request) => Promise<Response>;
   /**
@@ -45,7 +45,7 @@ export interface Replica extends AsyncDisposable {
 
 export interface Launcher {
   host(): Promise<Host>;
-  /** Runs once the options are valid. `started` runs once the node listens, and so holds the lock on its storage. */
+  /** Called after the options are validated. `started` is called once the node listens and has locked its storage. */
   prepare(setup: ReplicaSetup): Promise<Pick<ReplicaSetup, "http"> & { readonly started?: () => void }>;
 }
 

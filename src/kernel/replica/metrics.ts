@@ -51,7 +51,7 @@ export interface CoreProgress {
   readonly activeVid?: number | undefined;
 }
 
-/** Entries that were appended in one step, up to and including `through`. */
+/** The entries appended in one step: the last index, their number, and the time. */
 interface Appended {
   readonly through: number;
   readonly entries: number;
@@ -76,7 +76,7 @@ export class Metrics {
   #commit = 0;
   #committedAt = Number.NEGATIVE_INFINITY;
 
-  /** Since when entries have waited without any commit. A slow cluster always has old entries, but it still serves. */
+  /** Since when entries have waited with no commit at all. A cluster that is only slow keeps advancing this time. */
   get uncommittedSince(): number | undefined {
     const oldest = this.#appended[this.#first];
     return oldest && Math.max(oldest.at, this.#committedAt);
@@ -97,7 +97,7 @@ export class Metrics {
         const { message } = effect;
         if (message.type === "declined" || message.type === "requestRefused") this.refused(message.code);
       } else if (effect.type === "happened" && effect.what.event === "view") {
-        // The first view comes from the disk or from bootstrapping.
+        // The first view is loaded or bootstrapped, so it does not count as a view change.
         if (this.#knowsView) this.viewChanges++;
         this.#knowsView = true;
         this.#forgetAppended(logEnd);

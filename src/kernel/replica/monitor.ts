@@ -24,7 +24,7 @@ import { Readiness } from "./readiness.ts";
 import { RecentProblems } from "./recent-problems.ts";
 import { type PastView, ViewHistory } from "./view-history.ts";
 
-/** A node at one moment. */
+/** A node's status, metrics and readiness at one moment. */
 export interface Inspection {
   readonly status: NodeStatus;
   readonly metrics: Metrics;
@@ -37,7 +37,7 @@ export interface Inspection {
 export interface LocalState {
   /** Resolves to the core's `answer` or `declined`, or to `undefined` while the node starts or stops. */
   query(body: Uint8Array, scope: ReadScope | undefined): Promise<ServerMessage | undefined>;
-  /** The sessions that were opened at log index `from` or later. The caller must not wait while it iterates. */
+  /** The sessions that were opened at log index `from` or later. Iterate synchronously, without `await`. */
   sessions(from: number): Iterable<Session>;
   readonly origins: Clients["origins"];
   /** The running machine versions. The cluster runs these or newer ones. */
@@ -66,13 +66,13 @@ export interface HttpNode {
   advertised(): string;
   /** `undefined` until the node has a cluster, and while it starts or stops. */
   clusterInfo(): ClusterInfo | undefined;
-  /** Takes a connection as if the listener had accepted it. */
+  /** Handles a connection as if the listener had accepted it. */
   accept(connection: Connection): ConnectionHandler;
   readonly access: MachineIntake["access"];
   readonly exclusions: MachineIntake["exclusions"];
   readonly denied: CostMeter["denied"];
   versionsOnHold(): VersionsOnHold;
-  /** Counts a request against `maxClients`, until the returned function is called. */
+  /** Counts a request against `maxClients` until the returned function is called, or rejects it if the node is full. */
   admitRequest(): (() => void) | Rejection;
   /** Counts a refused request. */
   readonly refused: Metrics["refused"];
@@ -87,7 +87,7 @@ export class Monitor {
   readonly metrics: Metrics = new Metrics();
   readonly recent: RecentProblems = new RecentProblems();
   readonly handlers: HandlerWatch;
-  /** The requests of the HTTP API that are in progress. */
+  /** The number of HTTP API requests in progress. */
   httpRequests = 0;
   /** Set once the node listens, if it serves TLS itself. */
   certificate: Listener["certificate"];
@@ -106,7 +106,7 @@ export class Monitor {
     for (const effect of effects) if (effect.type === "happened") this.#views.record(effect.what, now);
   }
 
-  /** Adds what the node has measured outside the core. */
+  /** Returns the status from the replication logic, with this monitor's gauges and slow handlers added. */
   completed(ofCore: NodeStatus): NodeStatus {
     const status = this.#withGauges(ofCore);
     const slowHandlers = this.handlers.problem;
@@ -134,7 +134,7 @@ export class Monitor {
     return { ...status, gauges, trouble };
   }
 
-  /** Only a primary measures the commit latency, and the dashboard of any node shows it. */
+  /** Only the primary measures commit latency. It is put into the status so that any node's dashboard can show it. */
   #commitGauges(): Gauge[] {
     const { buckets, sumMs, count } = this.metrics.commitLatency;
     if (count === 0) return [];

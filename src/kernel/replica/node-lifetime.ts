@@ -42,7 +42,7 @@ export type Ending =
 
 export interface LifetimeOwner {
   listening(listener: Listener): void;
-  /** Everything is closed. */
+  /** Called when everything is closed. */
   ended(ending: Ending): void;
   emit(event: ReplicaEvent): void;
   readonly fetch: ListenOptions["fetch"];
@@ -56,7 +56,7 @@ export class NodeLifetime {
   readonly #listenAt: string;
   readonly #owner: LifetimeOwner;
   readonly #asked: Map<number, (message: ServerMessage | undefined) => void> = new Map();
-  /** Aborted at the end, because the listener may still be waiting for its name to resolve. */
+  /** Aborted when the lifetime ends, to cancel a `listen` that is still waiting for its host name to resolve. */
   readonly #ending = new AbortController();
   #lastAsked = 0;
   #listener: Listener | undefined;
@@ -93,7 +93,7 @@ export class NodeLifetime {
     this.#wiring?.accept({ type: "stop" });
   }
 
-  /** A node's last snapshot takes as long as its state needs, so the deadline moves while the disk works. */
+  /** Sets the deadline for stopping. It is extended while the final snapshot advances or a peer copies the state. */
   #stopWithin(ms: number, progressBefore: string | undefined): void {
     this.#stopTimer = this.setup.environment.setTimer(ms, () => {
       const progress = this.#wiring?.snapshots.progress;
@@ -116,7 +116,7 @@ export class NodeLifetime {
     );
   }
 
-  /** `undefined` unless this node is a serving primary, because the state of any other may be behind. */
+  /** Returns `undefined` unless this node is the active primary, because any other node's state may be stale. */
   hasSession(session: Viewstamp): boolean | undefined {
     const core = this.#over ? undefined : this.#wiring?.core;
     return core?.acceptsRequests === true ? core.state?.sessions.get(session) !== undefined : undefined;
@@ -134,7 +134,7 @@ export class NodeLifetime {
     origins: () => this.#wiring?.clients.origins() ?? new Map(),
     versions: () => {
       const state = this.#wiring?.core.state;
-      // An empty node has its newest versions until it learns which ones the cluster runs.
+      // An empty node does not know the cluster's versions yet. Its state only has the newest ones as a default.
       return state === undefined || state.applied.seqno === 0 ? [] : state.versions;
     },
   };
@@ -149,13 +149,13 @@ export class NodeLifetime {
     this.#wiring.accept({ type: "client", client: OWN_CLIENT, message: { ...question, xid } });
   }
 
-  /** Gives what the storage has read, once it is open. From now on, this object closes it. */
+  /** Waits for the storage to open, and returns its data. From now on, this object must close the storage. */
   takeStorage(opened: OpenedStorage): Steps<DurableState> {
     this.#opened = opened;
     return opened.take((error) => this.fail(storageFailure(error)));
   }
 
-  /** Only the handlers of users' machines are ever edited, so a node without one records no progress. */
+  /** Opens the progress record, which detects edited handlers. A node without a user's machine needs none. */
   *beginProgress({ durable }: Booted): Steps {
     const storage: NodeStorage = this.setup.storage;
     if (this.#over || storage.beginProgress === undefined || this.machine.lastUserCommand === undefined) return;
@@ -202,7 +202,7 @@ export class NodeLifetime {
     return () => void this.monitor.httpRequests--;
   }
 
-  /** Takes a connection of the listener, or of this process. */
+  /** Handles a connection that the listener has accepted, or that comes from within this process. */
   accept(connection: Connection): ConnectionHandler {
     if (this.#wiring !== undefined && !this.#over) return this.#wiring.inbound.accept(connection);
     connection.close("this node is starting or stopping", true);
@@ -314,7 +314,7 @@ export class NodeLifetime {
   }
 }
 
-/** Not a part of `listen`: the listener keeps that method's callbacks for life, and `done` reaches the stored log. */
+/** Kept out of `listen`, whose closures live as long as the listener and would keep the loaded log in memory. */
 function awaited(listening: Promise<Listener>): Steps<Listener> {
   return call((done) =>
     listening.then(
@@ -327,7 +327,7 @@ function awaited(listening: Promise<Listener>): Steps<Listener> {
 /** A stopping node abandons a snapshot that has not advanced for this long. */
 const STALLED_SNAPSHOT_MS = 5000;
 
-/** Nodes that start together have found each other after this many times `suspectMs`. */
+/** The warning about catching up comes after this many times `suspectMs`, which is enough to find the peers. */
 const CATCH_UP_TIMEOUTS = 10;
 
 function notCaughtUpText(reason: string, vid: number, directory: string | undefined): string {

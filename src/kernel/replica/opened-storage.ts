@@ -11,7 +11,7 @@ import type { View } from "../protocol/view.ts";
 import type { Steps } from "../storage/steps.ts";
 import { storageFailure } from "./failures.ts";
 
-/** The node's options `id` and `cluster`, which tell whether it is alone. A caller of `open` may omit both. */
+/** The node's options `id` and `cluster`, which show whether it has peers. A caller of `open` may omit both. */
 interface Named {
   readonly id?: string | undefined;
   readonly cluster?: readonly { readonly id?: string | undefined }[] | undefined;
@@ -24,11 +24,11 @@ function namesNoOtherNode({ id, cluster = [] }: Named): boolean {
 export class OpenedStorage {
   readonly storage: Storage;
   #phase: "opening" | "open" | "refused" = "opening";
-  /** Why the storage was refused, or that another process has taken it over. */
+  /** The error from opening the storage, or from losing it to another process. */
   #error: Error | undefined;
   /**
    * The stored data, with the whole log. The storage's callbacks refer to this object for as long as the node runs, so
-   * this field and `#waiting` are cleared after use.
+   * this field and `#waiting` are cleared after use to let the log be garbage-collected.
    */
   #durable: DurableState | undefined;
   readonly #waiting: (() => void)[] = [];
@@ -61,7 +61,7 @@ export class OpenedStorage {
     return this.#durable;
   }
 
-  /** `onLoss` is called if another process takes over the data. */
+  /** Returns the stored data, once. `onLoss` is called if another process takes over the storage later. */
   *take(onLoss: (error: Error) => void): Steps<DurableState> {
     if (this.#error !== undefined) throw storageFailure(this.#error);
     this.#onLoss = onLoss;
@@ -72,7 +72,7 @@ export class OpenedStorage {
     return durable;
   }
 
-  /** Stores a newer view. That is one record, so a crash leaves the old view or the new one. */
+  /** Stores a newer view. It is a single record, so a crash leaves the old view or the new one. */
   async adopt(view: View): Promise<void> {
     await new Promise<void>((resolve, reject) =>
       this.storage.write([{ kind: "view", view }], (error) => (error === undefined ? resolve() : reject(error))),
@@ -80,7 +80,7 @@ export class OpenedStorage {
     this.#durable = { ...this.durable, promised: undefined, accepted: undefined, level: undefined, view };
   }
 
-  /** A storage that is closed while it opens would keep its lock. One that was refused may be another replica's. */
+  /** Waits for a pending open, which would keep its lock. After a failed open, another replica may own the storage. */
   close(done: Done): void {
     if (this.#phase === "opening") this.#waiting.unshift(() => this.close(done));
     else if (this.#phase === "open") this.storage.close(done);

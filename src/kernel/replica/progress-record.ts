@@ -1,9 +1,9 @@
 /**
- * Writes two facts to disk for the node's next start (docs/internals/machines.md#edits-and-replays). One is the hash of
- * the results that clients were given, so that a replay with edited handlers is noticed. The other is the handler that
- * a replay is executing, so that the next start can name it if it hangs or kills the process.
+ * Writes two facts to disk for the node's next start (docs/internals/machines.md#edits-and-replays). The first is the
+ * hash of the results that clients were given, so that a replay with edited handlers is noticed. The second is the
+ * handler that a replay is executing, so that the next start can name a handler that hangs or kills the process.
  *
- * Invariant: no result of a user's machine leaves the primary before a record covers it.
+ * The hash is written before the answers that it covers are sent. If the write fails, the node warns and still answers.
  * @module
  */
 import type { Executing, NodeStorage, StoredData } from "../protocol/node-storage.ts";
@@ -16,7 +16,7 @@ interface Replaying {
   readonly state?: { readonly applied: Viewstamp };
 }
 
-/** The callback for the writes of a record. It warns of the first failure. */
+/** Returns a write callback that warns of the first failure, and ignores later failures. */
 export function warnsOnce(warn: (text: string) => void): Done {
   let hasWarned = false;
   return (error) => {
@@ -32,8 +32,8 @@ export class ProgressRecord {
   readonly #incarnation: string;
   readonly #written: Done;
   /**
-   * The stored entries whose results this node has not recorded. If an entry crashed the last process, it is among
-   * them.
+   * The range of stored entries for which no result is recorded. If an entry crashed the previous process, it is in
+   * this range.
    */
   readonly #unanswered: { readonly after: number; readonly through: number };
   #answered: RecordedResult | undefined;
@@ -48,24 +48,24 @@ export class ProgressRecord {
     this.#answered = stored.progress?.answered;
   }
 
-  /** The next `flush` records this result. */
+  /** Sets the result hash that the next `flush` writes. */
   answering(record: RecordedResult): void {
     this.#answered = record;
     this.#isBehind = true;
   }
 
-  /** Must precede each batch of answers. */
+  /** Must be called before each batch of answers is sent. */
   flush(): void {
     if (this.#isBehind) this.#write(undefined);
   }
 
-  /** Whether the entry that is being executed may be one that no process has survived. */
+  /** True if the entry being executed may have crashed the previous process. */
   get isInDoubt(): boolean {
     const seqno = this.#core.state?.applied.seqno ?? 0;
     return seqno > this.#unanswered.after && seqno <= this.#unanswered.through;
   }
 
-  /** Runs a handler of that entry. The record names it for exactly as long as it runs. */
+  /** Runs a handler, and keeps its name in the record while it runs. */
   naming<Result>(handler: string, run: () => Result): Result {
     this.#write({ at: this.#core.state!.applied, incarnation: this.#incarnation, handler });
     try {
@@ -82,7 +82,7 @@ export class ProgressRecord {
   }
 }
 
-/** The warning about a handler that the last process did not finish, if this one may have to execute it again. */
+/** Returns a warning if the previous process died in a handler that this process may have to run again. */
 export function unfinishedText({ progress, identity, snapshot, entries }: StoredData): string | undefined {
   if (progress?.executing === undefined || progress.executing.incarnation !== identity?.incarnation) return undefined;
   const { at, handler } = progress.executing;

@@ -13,7 +13,7 @@ type Options = Pick<CoreOptions, "heartbeatMs" | "suspectMs" | "minCopies">;
 
 interface Peer {
   lastContactAt: number;
-  /** `refused`: nothing listens at its address. */
+  /** `refused` means that nothing listens at the peer's address. */
   link: "up" | "down" | "refused";
   /** The peer's last heartbeat reported that it cannot serve. */
   isImpaired: boolean;
@@ -38,15 +38,15 @@ export class Readiness {
     else if (event.type === "stop") this.#isStopping = true;
   }
 
-  /** Why the node is not ready, or `undefined` if it is. The text is public, so it names nothing but node ids. */
+  /** Returns why the node is not ready, or `undefined`. Anyone may read the text, so it reveals only node ids. */
   obstacle(status: NodeStatus, uncommittedSince: number | undefined, now: number): string | undefined {
     const { heartbeatMs, suspectMs, minCopies } = this.#options;
     if (this.#isStopping) return "this node is stopping";
     if (status.divergence?.repaired === false) return "this node computes other results than the cluster served";
     const obstacle = this.#obstacleOfRole(status, now);
     if (obstacle !== undefined) return obstacle;
-    // A backup gets messages only from the primary, so it counts another backup unless that one's process is known to
-    // be gone.
+    // A backup gets no messages from other backups, so it assumes that they are up unless their ports refuse
+    // connections.
     const isUp = (id: NodeId): boolean =>
       id === status.id || (status.role === "primary" ? this.#isInContact(id, now) : this.#peer(id).link !== "refused");
     const up = status.members.filter(({ id }) => isUp(id)).length;

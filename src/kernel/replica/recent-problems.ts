@@ -9,7 +9,7 @@ import type { CoreEvent, StateWork } from "../rsm/events.ts";
 export const RECENT_MS = 600_000;
 
 export class RecentProblems {
-  /** For each kind of work, the recent pauses that no later one has exceeded. The first is the longest. */
+  /** For each kind of work, the recent pauses that no later pause has exceeded, longest first. */
   readonly #pauses: Record<StateWork, { readonly ms: number; readonly at: number }[]> = { copy: [], restore: [] };
   #divergedAt = Number.NEGATIVE_INFINITY;
 

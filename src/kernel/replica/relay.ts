@@ -1,7 +1,7 @@
 /**
  * Relays clients that cannot reach the primary, such as those behind a load balancer. The relay dials the primary of
  * its view, forwards the client's hello, and then copies frames in both directions without decoding them. The primary
- * sees an ordinary client and checks that client's own credential; the relay lends it no authority.
+ * sees an ordinary client and checks that client's own credential; the relay adds no rights.
  * @module
  */
 import type { ClusterInfo } from "../protocol/client-messages.ts";
@@ -28,9 +28,7 @@ export interface RelayOptions {
   readonly clusterInfo: () => ClusterInfo;
 }
 
-/**
- * The time that the primary has to answer the hello. A client waits 4 s, which leaves time to serve it here instead.
- */
+/** The primary's time to answer the hello. A client waits 4 s, so this node can still serve it after a timeout. */
 const HELLO_MS = 3000;
 /**
  * After a failed dial, clients are not relayed for this long, so that thousands of them do not each dial a dead
@@ -56,8 +54,8 @@ export class Relay {
   }
 
   /**
-   * Takes a client that asks to be relayed, unless this node is the primary or knows none. `serveHere` is called later
-   * if the primary cannot be reached.
+   * Accepts a client that asks to be relayed, unless this node is the primary or knows none. `serveHere` is called
+   * later if the primary cannot be reached.
    */
   admit(hello: Hello, connection: Connection, control: ConnectionControl, serveHere: () => void): Endpoint | undefined {
     if (hello.relay !== true) return undefined;
@@ -151,7 +149,7 @@ class Tunnel implements Endpoint, Reader {
     this.#close("the relayed client has left", false);
   }
 
-  /** A client that is still waiting for its welcome is served by this node. Any other has to reconnect. */
+  /** A client that is still waiting for its welcome is served by this node. A relayed client must reconnect. */
   abandon(reason: string): void {
     const state = this.#state;
     this.#close(reason, true);
@@ -184,7 +182,7 @@ class Tunnel implements Endpoint, Reader {
     }
   }
 
-  /** A primary that is bootstrapping names no cluster until its first view is durable. */
+  /** A missing cluster id is accepted, because a new primary sends none until its first view is durable. */
   #isTarget(id: NodeId, clusterId: string = this.#target.clusterId): boolean {
     return id === this.#target.id && clusterId === this.#target.clusterId;
   }

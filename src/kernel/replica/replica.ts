@@ -20,7 +20,7 @@ export type Started = (error: ViewstampError | undefined) => void;
 
 export class ReplicaDriver implements LifetimeOwner {
   readonly id: NodeId;
-  /** Resolves once it has stopped: with the error that stopped it, or `undefined`. Never rejects. */
+  /** Resolves once the node has stopped: with the error that stopped it, or `undefined`. Never rejects. */
   readonly stopped: Promise<ViewstampError | undefined>;
   /** Answers HTTP requests, if the setup has routes. */
   readonly fetch: ListenOptions["fetch"];
@@ -32,7 +32,7 @@ export class ReplicaDriver implements LifetimeOwner {
   #url: string;
   readonly #stopping = new AbortController();
 
-  /** The caller starts the first `lifetime`, and `restart` starts each one after a quarantine. */
+  /** The caller starts the first `lifetime`, and `restart` starts the new lifetime after each quarantine. */
   constructor(setup: ReplicaSetup, started: Started, restart: (lifetime: NodeLifetime) => void) {
     this.id = setup.id;
     this.#setup = setup;
@@ -63,7 +63,7 @@ export class ReplicaDriver implements LifetimeOwner {
     return this.stopped.then(() => {});
   }
 
-  /** @throws {ViewstampError} `Closed` if it has stopped or stops before it can answer */
+  /** @throws {ViewstampError} `Closed` if the node has stopped or stops before it can answer */
   status(): Promise<NodeStatus> {
     return new Promise((resolve, reject) => {
       this.lifetime.askStatus((status) => {
@@ -82,8 +82,8 @@ export class ReplicaDriver implements LifetimeOwner {
   ended(ending: Ending): void {
     if (ending.kind !== "quarantine" || this.#stopping.signal.aborted)
       return this.#stop(ending.kind === "failed" ? ending.error : undefined);
-    // The next lifetime reports the quarantine. It listens at the bound address, which peers know, even if the first
-    // one asked for port 0.
+    // The next lifetime reports the quarantine. It reuses the bound address, which peers know, even if the first
+    // lifetime asked for port 0.
     this.lifetime = new NodeLifetime(this.#setup, this.#url, this);
     this.#restart(this.lifetime);
   }

@@ -16,19 +16,19 @@ export interface SnapshotsOptions {
   readonly machine: Pick<MachineUpdates, "history">;
   readonly environment: Environment;
   readonly sliceMs: number;
-  /** Called with the size of each chunk that is written, of this node's own snapshot or a received one. */
+  /** Called with the size of each chunk that is written, whether the snapshot is this node's own or a peer's. */
   readonly wrote?: (bytes: number) => void;
   readonly accept: (event: CoreEvent) => void;
   readonly failed: (error: unknown) => void;
 }
 
-/** One snapshot is written at a time: a new one abandons the one under way. */
+/** Only one snapshot is written at a time. Starting another abandons the snapshot in progress. */
 export class Snapshots {
   readonly #options: SnapshotsOptions;
-  /** The first read is in progress. */
+  /** The queue of chunk reads for peers. The first read is in progress. */
   #toRead: { readonly to: NodeId; readonly at: Viewstamp; readonly index: number }[] = [];
   #underWay: { abandon(): void } | undefined;
-  /** Reads are dropped until the corrupt snapshot is replaced, because another one would fail the storage. */
+  /** Reads are dropped until a corrupt snapshot is replaced, because a second failed read would fail the storage. */
   #isCorrupt = false;
 
   constructor(options: SnapshotsOptions) {
@@ -39,7 +39,7 @@ export class Snapshots {
     this.#options = { ...options, accept };
   }
 
-  /** Changes with each chunk of this node's own snapshot. `undefined` unless one is being saved. */
+  /** A value that changes with each chunk saved of this node's own snapshot; `undefined` if none is being saved. */
   get progress(): string | undefined {
     return this.#underWay instanceof Saving ? this.#underWay.progress : undefined;
   }
@@ -73,13 +73,11 @@ export class Snapshots {
     if (this.#underWay instanceof Receiving) this.abandon();
   }
 
-  /**
-   * Reads chunks one at a time, because a learner accepts them only in order and a disk may finish reads in any order.
-   */
+  /** Reads a chunk for a peer. Reads are serialized, because the peer needs chunks in order and disks may reorder. */
   read(to: NodeId, at: Viewstamp, index: number): void {
     if (this.#isCorrupt) return;
-    // A learner that has moved to another snapshot must not wait for reads of the old one. Each would fail, and then
-    // wait for the log's writes.
+    // Drop this peer's queued reads of any other snapshot. Each would fail and then wait for a log write, which would
+    // delay the new read.
     this.#toRead = this.#toRead.filter((read, place) => place === 0 || read.to !== to || sameViewstamp(read.at, at));
     this.#toRead.push({ to, at, index });
     if (this.#toRead.length === 1) this.#readNext();
@@ -98,8 +96,8 @@ export class Snapshots {
     storage.readSnapshotChunk(at, index, (error, chunk) => {
       if (error === undefined) done(chunk);
       else if (isCorruptSnapshot(error)) this.#foundCorrupt(error);
-      // A newer snapshot may have replaced this one, or the storage may have failed. An empty write shows which,
-      // because a failed storage fails every call.
+      // A newer snapshot may have replaced this one, or the storage may have failed. An empty write tells the two
+      // apart: it fails only if the storage has failed.
       else storage.write([], (failure) => (failure === undefined ? done(undefined) : failed(failure)));
     });
   }
@@ -134,7 +132,7 @@ class Saving {
   #iterationMs = 0;
   #isIterationWatched = false;
   #waitsForIteration = false;
-  /** All chunks are written. Only the storage knows whether the snapshot can still be abandoned. */
+  /** All chunks are written. From now on, an abort may come too late to stop the commit. */
   #isCommitting = false;
   #isAbandoned = false;
   #over = false;
@@ -165,10 +163,7 @@ class Saving {
     this.#chunks.return?.();
   }
 
-  /**
-   * Continues at the end of the current event-loop iteration, which may be later than the one that encoded the last
-   * chunk.
-   */
+  /** Encodes the next chunk at the end of the current event-loop iteration. */
   #waitForIteration(): void {
     this.#waitsForIteration = true;
     this.#watchIteration();
@@ -195,7 +190,7 @@ class Saving {
     else this.#writer.write(chunk, (error) => this.#wrote(error, chunk.length));
   }
 
-  /** The next chunk; `undefined` at the end. */
+  /** Encodes the next chunk, and measures the time. Returns `undefined` at the end or after an error. */
   #measured(): Uint8Array | undefined {
     const { environment } = this.#options;
     const began = environment.now();
@@ -229,9 +224,7 @@ class Saving {
     this.#writer.commit((error) => this.#committed(error));
   }
 
-  /**
-   * A snapshot that was abandoned too late has already replaced the previous one, so the core must still be notified.
-   */
+  /** If the abort came too late, the snapshot has replaced the previous one, so it must still be reported as saved. */
   #committed(error: Error | undefined): void {
     if (error !== undefined) {
       if (!this.#isAbandoned) this.#failed(error);
@@ -240,7 +233,7 @@ class Saving {
     this.#over = true;
     const { storage, machine, environment, accept } = this.#options;
     const began = environment.now();
-    // The history may be that of a peer's snapshot by now.
+    // After an abort, the machine's change history may already belong to a snapshot received from a peer.
     if (!this.#isAbandoned) storage.keepHistory?.(this.#at, machine.history?.save(this.#at.seqno));
     const busyMs = this.#busyMs + environment.now() - began;
     accept({

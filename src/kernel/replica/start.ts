@@ -2,7 +2,7 @@
  * Starts a node in seven numbered steps. There are three ways to start one, the functions `open` and `startReplica` and
  * the command `viewstamp serve`, and they differ only in the plan that they pass.
  *
- * - `open` needs the data to know which node it is, so it takes the steps as numbered.
+ * - `open` learns the node's id from the stored data, so it takes the steps as numbered.
  * - `serve` and `startReplica` are given their id, and do not wait for the replay. Their order is 3, 1, 2, 4, 5, 7.
  * @module
  */
@@ -29,7 +29,7 @@ interface StartPlan<Directory extends Claimed | undefined, Node> {
 export interface NodePlan<Node> {
   readonly setup: ReplicaSetup;
   readonly signal?: AbortSignal | undefined;
-  /** Only `open` of a single node waits until the stored log is replayed. If this rejects, the node has stopped. */
+  /** Only `open` of a single node waits for the log's replay. If this rejects, the node has stopped. */
   awaitReplay?(replica: ReplicaDriver): Promise<void>;
   serve(replica: ReplicaDriver): Node | Promise<Node>;
 }
@@ -49,9 +49,9 @@ export async function startNode<Directory extends Claimed | undefined, Node>(
     // 4. Restore, and 5. listen: see `startLifetime` below.
     replica = await startDriver(node.setup, node.signal, opened);
     for (const text of warningsOf(node.setup)) replica.emit({ event: "warning", text });
-    // 6. Replay. The core executes the log after the snapshot, as far as it knows the entries to be committed.
+    // 6. Replay. The node executes the entries after the snapshot that it knows to be committed.
     await node.awaitReplay?.(replica);
-    // 7. Serve. The core answers on the port by itself; this gives the caller its node, and `open` its local socket.
+    // 7. Serve. The port already answers. This creates the caller's handle, and for `open` the local socket.
     return await node.serve(replica);
   } catch (error) {
     await replica?.stop();
@@ -60,7 +60,7 @@ export async function startNode<Directory extends Claimed | undefined, Node>(
   }
 }
 
-/** The steps that a node repeats after a quarantine, and that the simulator runs. Opening a storage also claims it. */
+/** Runs steps 4 and 5, after steps 1 and 2 unless `opened` is given. A node repeats them after a quarantine. */
 function startLifetime(
   lifetime: NodeLifetime,
   opened: OpenedStorage = new OpenedStorage(lifetime.setup.storage, lifetime.setup),
@@ -71,7 +71,7 @@ function startLifetime(
     const booted = yield* boot(lifetime, durable);
     yield* lifetime.beginProgress(booted);
     if (lifetime.isOver) return;
-    // 5. Listen, and start the core, which dials its peers.
+    // 5. Listen, and start the replication logic, which dials the peers.
     const listener = yield* lifetime.listen();
     lifetime.startCore(booted, listener);
   }

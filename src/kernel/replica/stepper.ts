@@ -12,10 +12,10 @@ import type { HandlerWatch } from "./handler-watch.ts";
 export interface StepperOptions {
   readonly core: CoreLike;
   readonly environment: Environment;
-  /** Sliced work continues within one event-loop iteration for about this long. */
+  /** Long work, such as a replay, may run for about this long in one event-loop iteration. */
   readonly sliceMs: number;
   readonly handlers: HandlerWatch;
-  /** Sees each step before its effects are performed. */
+  /** Called after each step, before its effects are performed. */
   readonly stepped: (event: CoreEvent, effects: readonly Effect[], now: number) => void;
   /** `steppedAt` is the time at which the step that returned the effect began. */
   readonly perform: (effect: Effect, steppedAt: number) => void;
@@ -30,7 +30,7 @@ export interface StepperOptions {
 const ITERATION_END: CoreEvent = { type: "iterationEnd" };
 const CONTINUE: CoreEvent = { type: "continue" };
 
-/** The shortest timer that every runtime has. */
+/** The shortest timer delay that every runtime supports. */
 const WAIT_MS = 1;
 
 export class Stepper {
@@ -39,11 +39,9 @@ export class Stepper {
   #queue: CoreEvent[] = [];
   #stepping = false;
   #isFlushScheduled = false;
-  /** A timer that runs while the batch has only commands whose commit can wait. */
+  /** Delays the flush by `WAIT_MS`. Set while the batch has only commands for which `canWait` is true. */
   #wait: Timer | undefined;
-  /**
-   * A timer that runs after slow handlers. Until it fires, the node runs no others, and attends to peers and sessions.
-   */
+  /** Set after slow handlers. Until it fires, no handlers run, so that the node can serve peers and sessions. */
   #rest: Timer | undefined;
   /** The time of the first step in this event-loop iteration. */
   #iterationBegan: number | undefined;
@@ -69,7 +67,7 @@ export class Stepper {
     return this.#options.canWait(event.message.body);
   }
 
-  /** Any other event ends the wait, and its batch includes the commands that have waited. */
+  /** Delays the flush. Any event that cannot wait ends the delay, and its batch includes the delayed commands. */
   #planLater(): void {
     this.#iterationBegan = undefined;
     this.#wait ??= this.#options.environment.setTimer(WAIT_MS, () => this.plan());

@@ -13,17 +13,14 @@ export interface TickerOptions {
   readonly environment: Environment;
   readonly core: { readonly nextTickAt: number };
   readonly tick: () => void;
-  /** A timer has fired this much later than planned. */
+  /** Called with the delay by which the timer fired late. */
   readonly late: (ms: number) => void;
 }
 
 export class Ticker {
   readonly #options: TickerOptions;
   #timer: Timer | undefined;
-  /**
-   * When the timer fires. It is infinite without a timer, and negative while the ticker is stopped, so that none is
-   * set.
-   */
+  /** When the timer fires. `Infinity` if none is set; `-Infinity` while stopped, so that `follow` sets none. */
   #firesAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: TickerOptions) {
@@ -40,7 +37,7 @@ export class Ticker {
     this.#firesAt = Number.NEGATIVE_INFINITY;
   }
 
-  /** Call after each step of the core. */
+  /** Call after each event that the replication logic has handled. */
   follow(now: number): void {
     const { core, environment } = this.#options;
     const { nextTickAt } = core;

@@ -1,7 +1,7 @@
 /**
  * Reads the host's uptime, by which the cluster measures how long it was down, and reads it again whenever the wall
- * clock jumps. A jump may mean that the host was suspended, which stops the monotonic clock. With the old reading, the
- * suspension would count against the TTLs of keys that are written after it.
+ * clock jumps. A jump may mean that the host was suspended, which stops the monotonic clock. Without a new reading, the
+ * time asleep would be charged to TTLs that began only after the host woke.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
@@ -10,7 +10,7 @@ import type { UptimeReading } from "../protocol/uptime.ts";
 /** The time since the host booted, to within `errorMs`; `undefined` if it cannot be read. */
 export type HostUptime = () => Omit<UptimeReading, "wallMs"> | undefined;
 
-/** Above the step of the coarsest wall clock, which is 16 ms on Windows. */
+/** A smaller difference is not a jump. It exceeds the coarsest wall clock's resolution, 16 ms on Windows. */
 const TOLERANCE_MS = 20;
 
 export class UptimeWatch {
@@ -25,9 +25,9 @@ export class UptimeWatch {
     this.#changed = changed;
   }
 
-  /** Call before each tick and call. The uptime costs system calls, so it is read only when the wall clock jumps. */
+  /** Call before each tick and client message. Reading the uptime costs system calls, so only a jump triggers it. */
   check(): void {
-    // A pause between reading the two clocks looks like a jump, but only once.
+    // Check twice, because a pause between the readings of the two clocks also looks like a jump.
     if (!this.#hasJumped() || !this.#hasJumped()) return;
     const environment = this.#environment;
     const before = environment.now();

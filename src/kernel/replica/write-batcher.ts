@@ -17,14 +17,14 @@ interface Waiting {
 export interface WriteBatcherOptions {
   readonly storage: Storage;
   readonly environment: Environment;
-  /** A batch has become durable after this many milliseconds. */
+  /** Called with the milliseconds that a batch took to become durable. */
   readonly synced: (ms: number) => void;
   /**
    * Called when all writes through this number are durable, after the messages that waited for them are in their
    * outboxes.
    */
   readonly durable: (write: number) => void;
-  /** Called with the bytes of the entries in each batch. */
+  /** Called with the total size of the entries in each batch. */
   readonly wrote?: ((bytes: number) => void) | undefined;
   readonly failed: (error: Error) => void;
 }
@@ -41,8 +41,8 @@ export class WriteBatcher {
   #written = 0;
   #durable = 0;
   /**
-   * Messages that wait for a write, in order. A message also waits behind earlier ones, which keeps each receiver's
-   * order.
+   * Messages that wait for a write, in order. A message also waits behind earlier ones, so that each receiver gets its
+   * messages in order.
    */
   #waiting: Waiting[] = [];
 

@@ -17,14 +17,14 @@ const MAX_NAMED_FLAWS = 5;
 
 export class MachineChecks {
   readonly #warn: (text: string) => void;
-  /** The findings so far. Their number is bounded by the definitions. */
+  /** The keys of the warnings already given. The machine definitions bound their number. */
   readonly #reported: Set<string> = new Set();
 
   constructor(warn: (text: string) => void) {
     this.#warn = warn;
   }
 
-  /** A copy of the machine that checks itself. The newest version's `fields` and `state` apply to all versions. */
+  /** Returns a copy of `machine` with the checks added. The newest version's `checks` apply to all its versions. */
   of(machine: AnyMachine): AnyMachine {
     return this.#checked(machine, machine.checks ?? {});
   }
@@ -33,7 +33,7 @@ export class MachineChecks {
     if (isBuiltIn(machine)) return machine;
     const original = machine as unknown as Parts;
     const of = `of machine "${machine.name}"`;
-    // A later release may know the name, and a program that sets it must still start after a rollback.
+    // An unknown check only warns: a later release may define it, and the program must still start after a rollback.
     for (const name of Object.keys(machine.checks ?? {}).filter((name) => !CHECKS.includes(name)))
       this.#warnOnce(`${name} ${of}`, `checks ${of} has the unknown name "${name}"; ${suggestion(CHECKS, name)}`);
     const changes: Record<string, unknown> = {
@@ -61,7 +61,7 @@ export class MachineChecks {
     );
   }
 
-  /** For an `init` that was edited without a new version. A missing table is an error, which the runner reports. */
+  /** Warns if a field was added to `init` without a new version. A missing table is an error, reported elsewhere. */
   #checkFields({ name, version, since = version, init }: Parts, state: object): void {
     const subject = `version ${version} of machine "${name}"`;
     const missing = plainFieldsOf(init).filter((field) => !(field in state));
@@ -84,19 +84,19 @@ export class MachineChecks {
     try {
       this.#warn(text);
     } catch {
-      // A listener that fails must not fail the command on this replica alone.
+      // An exception from `warn` must not fail the command, or this replica would diverge from the others.
     }
   }
 }
 
-/** A field that starts as `undefined` reads the same when it is missing. */
+/** Returns the fields of the initial state, except tables and `undefined` fields, which read the same if missing. */
 function plainFieldsOf(init: () => object): string[] {
   try {
     const state = init();
     const fields = Symbol.iterator in state ? [] : Object.entries(state);
     return fields.flatMap(([field, value]) => (value === undefined || rowsOf(value) ? [] : field));
   } catch {
-    // A version that clusters only pass through needs no working `init`.
+    // An old version that is only migrated from needs no working `init`.
     return [];
   }
 }

@@ -9,9 +9,9 @@ import { builtInName, encodeValue, isBytes, STATE_DEPTH, stepName } from "../../
 import { isBuffer } from "../../util/buffers.ts";
 import { indexesOf } from "../../util/holes.ts";
 
-/** Bounds the search, because it also follows `migrate` in a serving node, which must not pause for long. */
+/** Bounds the search. It also runs after `migrate`, on a node that is serving and must not pause for long. */
 export const MAX_EXAMINED_VALUES = 10_000;
-/** Finding the named fields of an array lists all its indexes. */
+/** Longer arrays are not checked for named fields, because `Object.keys` would also list every index. */
 const MAX_LISTED_ITEMS = 256;
 const MAX_PATH_LENGTH = 200;
 
@@ -23,11 +23,11 @@ interface Place {
 
 type Entry = readonly [key: unknown, value: unknown, flaw?: string];
 
-/** Yields a clause for each flaw. The search is breadth-first, so a large collection cannot hide a field beside it. */
+/** Yields a description of each flaw. Breadth-first, so one large collection cannot use up the search's budget. */
 export function* flawsOf(state: unknown): Generator<string> {
   const queue: Place[] = [{ value: state }];
   const seen = new Set([state]);
-  // Only the fields beside tables are saved as a tree.
+  // The nesting limit applies only to the plain fields of a state that also has tables.
   const isTree = typeof state === "object" && state !== null && hasTables(state);
   let examined = 0;
   for (const place of queue) {
@@ -51,7 +51,7 @@ function isAlwaysEncodable(value: unknown): boolean {
   return value === null || ["undefined", "boolean", "number", "string"].includes(typeof value);
 }
 
-/** `undefined` unless the codec takes the value for a container. */
+/** Returns the children of a value that the codec encodes as a container; `undefined` for any other value. */
 function entriesOf(value: unknown): Iterable<Entry> | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   if (Array.isArray(value)) return itemsOf(value);
@@ -73,7 +73,7 @@ function* itemsOf(array: readonly unknown[]): Generator<Entry> {
 
 function* fieldsOf(object: object): Generator<Entry> {
   for (const key of Reflect.ownKeys(object)) {
-    // A hidden symbol is a library's mark and not data, as on a module's namespace or a table of parsed TOML.
+    // Skip non-enumerable symbols. They are metadata, as on a module namespace or an object parsed from TOML.
     if (typeof key === "string" || Object.prototype.propertyIsEnumerable.call(object, key))
       yield propertyOf(object, key);
   }
@@ -101,7 +101,7 @@ function nestingFlaw({ value, parent }: Place): string | undefined {
   return undefined;
 }
 
-/** The codec accepts any array and any bytes, but records no class besides `Buffer`. */
+/** Subclasses of `Array` and `Uint8Array` can be encoded, but lose their class, except for `Buffer`. */
 function subclassFlaw(value: unknown): string | undefined {
   if (isBuffer(value)) return undefined;
   const base = Array.isArray(value) ? "Array" : isBytes(value as object) ? "Uint8Array" : undefined;
@@ -113,7 +113,7 @@ function subclassFlaw(value: unknown): string | undefined {
 }
 
 function codecFlaw(value: unknown): string | undefined {
-  // A test's fake timers make dates of a subclass, which the codec refuses once the real timers are back.
+  // Fake timers create a `Date` subclass, which the codec refuses once they are uninstalled. Do not report it.
   if (value instanceof Date) return undefined;
   try {
     return void encodeValue(value);

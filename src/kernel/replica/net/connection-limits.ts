@@ -9,18 +9,18 @@ import type { HandshakeLimits } from "../../protocol/transport.ts";
 export interface ConnectionLimits {
   readonly maxClients: number;
   readonly maxPendingHandshakes: number;
-  /** The process's limit on open files, if that is what set `maxClients`. */
+  /** The process's limit on open files. Present only if it has lowered `maxClients`. */
   readonly maxOpenFiles?: number | undefined;
 }
 
-/** Space for a hello with the longest credential or the longest address. */
+/** Enough for a connection's first message (`hello`) with the longest credential or the longest address. */
 const MAX_HANDSHAKE_BYTES = 16 * 1024;
 
 /** File descriptors reserved for the runtime, the data directory, and operators' connections beyond `maxClients`. */
 const RESERVED_FILES = 80;
 /** File descriptors for each peer: one connection each way, and two more while those are being replaced. */
 const FILES_PER_NODE = 4;
-/** The share of the remaining descriptors that clients cannot take from pending handshakes. */
+/** The fraction of the remaining descriptors that is reserved for pending handshakes. */
 const PENDING_SHARE = 1 / 8;
 const MIN_PENDING = 8;
 
@@ -42,7 +42,7 @@ export function withinOpenFiles(
   return { maxClients, maxPendingHandshakes, maxOpenFiles: maxClients < wanted.maxClients ? maxOpenFiles : undefined };
 }
 
-/** What the listener allows a connection before its handshake has ended. */
+/** Returns the listener's limits for connections that have not finished their handshake. */
 export function handshakeLimits(limits: {
   readonly helloMs: number;
   readonly maxPendingHandshakes: number;

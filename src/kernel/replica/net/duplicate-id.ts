@@ -7,7 +7,7 @@
 import { quoted } from "../../auth/rights.ts";
 import type { NodeId } from "../../protocol/view.ts";
 
-/** A replaced peer dials again within half a second. */
+/** A longer gap ends a series of replacements. A live peer whose connection is replaced redials within 500 ms. */
 const MAX_GAP_MS = 2000;
 const MIN_DURATION_MS = 3000;
 const MIN_REPLACEMENTS = 8;
@@ -19,7 +19,7 @@ export class Replacements {
   #lastAt = Number.NEGATIVE_INFINITY;
   #origins: readonly string[] = [];
 
-  /** `origins` describe the two connections. */
+  /** Records a replacement. `origins` are the addresses of the old and the new connection, for the warning. */
   add(origins: readonly string[], now: number): void {
     if (now - this.#lastAt > MAX_GAP_MS) {
       this.#count = 0;

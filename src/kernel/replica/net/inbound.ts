@@ -35,14 +35,14 @@ export interface Endpoint {
   left(): void;
 }
 
-/** A client that may change the node's files gains nothing from a credential or a ticket, so it needs neither. */
+/** True if the client can write to the data directory. It already controls the node, so it needs no credential. */
 export function hasDirectoryAccess(connection: Connection & { readonly hasDirectoryAccess?: boolean }): boolean {
   return connection.hasDirectoryAccess === true;
 }
 
 /** Lets an endpoint end its own connection. */
 export interface ConnectionControl {
-  /** Whether the other end is a peer that has proved the secret. */
+  /** Whether the other end is a peer that has proved that it knows the secret. */
   readonly isProven: boolean;
   end(reason: string, abrupt: boolean): void;
   /** Ends the connection at once and logs the reason. */
@@ -62,9 +62,9 @@ export interface InboundOptions {
     principal: Principal | undefined,
   ) => Endpoint;
   /**
-   * Called for every client that has passed all checks. An endpoint that it returns takes the connection and sends the
-   * welcome itself. If the primary cannot be reached, that endpoint calls `serveHere` later and is dropped without a
-   * call of `left`.
+   * Offers each accepted client to the relay. If this returns an endpoint, that endpoint owns the connection and sends
+   * the welcome. If it then cannot reach the primary, it calls `serveHere`, and is replaced without a call to its
+   * `left`.
    */
   readonly relay?: (
     hello: Hello,
@@ -74,7 +74,7 @@ export interface InboundOptions {
   ) => Endpoint | undefined;
   readonly refuseIfFull: (hello: Hello) => Rejection | undefined;
   readonly rejected: (who: string, rejection: Rejection) => void;
-  /** Counts every rejection; `rejected` leaves repeated ones out. */
+  /** Called for every rejection, for the metrics. `rejected` is for the log, and omits repeats. */
   readonly refused?: ((code: ErrorCode) => void) | undefined;
   readonly cutOff: (who: string, reason: string) => void;
 }
@@ -99,7 +99,7 @@ export class InboundListener {
     return accepted;
   }
 
-  /** Calls `log` unless this text, or too many others, have been logged lately. */
+  /** Calls `log`, unless this text was logged recently or too many different texts were. */
   logRarely(text: string, log: (text: string) => void): void {
     const admitted = this.#limiter.admit(text, this.options.environment.now());
     if (admitted !== undefined) log(admitted);
@@ -124,7 +124,7 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
   readonly #deadline: Timer;
   isProven = false;
   #endpoint: Endpoint | undefined;
-  /** Takes the next frame of the handshake. */
+  /** Handles the next frame of the handshake. */
   #expected: (frame: Uint8Array) => void = (frame) => this.#onHello(frame);
   /** The cluster that the hello named. */
   #clusterId: ClusterId | undefined;
@@ -172,7 +172,7 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
     this.end(reason, true);
   }
 
-  /** This node may have joined a different cluster since the handshake. */
+  /** Repeats the cluster checks for each frame, because this node may have joined a cluster since the handshake. */
   #forward(endpoint: Endpoint, frame: Uint8Array): void {
     const { credentials } = this.#listener.options;
     const refusal = refuseCluster(credentials, this.#clusterId) ?? (this.#peer && refuseCopy(credentials, this.#peer));
@@ -180,7 +180,7 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
     else this.cutOff(refusal.text);
   }
 
-  /** Authentication comes first, because the other rejections describe the cluster. */
+  /** Authentication comes first, because the other rejections reveal details of the cluster. */
   #onHello(frame: Uint8Array): void {
     const hello = decodeHello(frame);
     const { security } = this.#listener.options.credentials;

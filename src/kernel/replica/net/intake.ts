@@ -7,32 +7,30 @@
 import type { ClientMessage } from "../../protocol/client-messages.ts";
 import { FairQueue } from "../../rsm/reads/fair-queue.ts";
 
-/** The memory of a waiting command besides its body. */
+/** The estimated memory of a queued command, not counting its body. */
 const COMMAND_BYTES = 256;
 
 /**
- * While a snapshot is saved, the log cannot shrink and overwritten values stay in memory. Large commands would also
- * starve the snapshot. So beyond a burst, each byte of commands waits for this many bytes of the snapshot.
+ * Throttles commands while a snapshot is saved: after `burstBytes`, one byte of commands passes per this many snapshot
+ * bytes. Until the snapshot is done, the log and old values stay in memory, and large commands would slow it down.
  */
 const SNAPSHOT_BYTES_PER_BYTE = 16;
 
 export interface IntakeOptions {
   /** Whether a snapshot is being saved, and the bytes of commands that need not wait for it. */
   readonly saving?: { readonly isUnderWay: () => boolean; readonly burstBytes: number };
-  /** The most commands that the core gets in one event-loop iteration. */
+  /** The most commands to pass on in one event-loop iteration. */
   readonly maxPerIteration: number;
   /** Commands wait while this many entries are appended and not executed. */
   readonly maxBacklog: number;
   /** The most memory that waiting commands may take. */
   readonly maxBytes: number;
-  /**
-   * The entries that are appended and not executed; 0 if the core would refuse a command, so that it does so at once.
-   */
+  /** Returns the number of entries appended but not executed. It is 0 while commands are refused, so none waits. */
   readonly backlog: () => number;
   readonly accept: (command: Command) => void;
   /** Makes sure that `iterationEnded` is called. */
   readonly scheduleFlush: () => void;
-  /** Calls back after the I/O that is ready. */
+  /** Calls back after the event loop has handled pending I/O. */
   readonly nextIteration: (callback: () => void) => void;
 }
 
@@ -51,14 +49,14 @@ export class Intake {
   #bytes = 0;
   #passedInIteration = 0;
   #isResuming = false;
-  /** The bytes of commands passed during the present snapshot, less those that its progress has earned. */
+  /** The command bytes passed during the current snapshot, minus its written bytes / `SNAPSHOT_BYTES_PER_BYTE`. */
   #aheadOfSnapshot = 0;
 
   constructor(options: IntakeOptions) {
     this.#options = options;
   }
 
-  /** Returns false, and drops the command, if too many wait already. */
+  /** Passes the command on or queues it. Returns false, and drops the command, if the queue is full. */
   offer(client: number, message: Ordered): boolean {
     const command: Command = { type: "client", client, message };
     if (this.#waiting.size === 0 && this.#hasCapacity) {
@@ -67,7 +65,7 @@ export class Intake {
     }
     if (this.#waiting.size > 0 && this.#bytes + bytesOf(command) > this.#options.maxBytes) return false;
     this.#bytes += bytesOf(command);
-    // A body is a view into its frame, and would keep the whole frame in memory.
+    // Copy the body, because it is a view into its frame and would keep the whole frame in memory.
     this.#waiting.push(
       message.type === "request"
         ? { ...command, message: { ...message, body: new Uint8Array(message.body) } }
@@ -77,7 +75,7 @@ export class Intake {
     return true;
   }
 
-  /** The client sends these again on its next connection. */
+  /** Drops the client's queued commands. The client sends them again on its next connection. */
   clientGone(client: number): void {
     for (const command of this.#waiting.remove(client)) this.#bytes -= bytesOf(command);
   }

@@ -70,7 +70,7 @@ const NEXT_PHASES: Record<State["phase"], readonly State["phase"][]> = {
 
 export class Link implements Address {
   readonly id: NodeId;
-  /** The peer's address as the core knows it. */
+  /** The peer's address according to the replication logic, which normally has it from the view. */
   readonly url: string;
   /** The peer's address in the `cluster` option. If all nodes have moved at once, only this address is right. */
   readonly #listed: string;
@@ -81,13 +81,13 @@ export class Link implements Address {
   readonly #backoff: RedialBackoff;
   /** The owner may close the link from any of its callbacks, so the state must be read again after each. */
   #state: State = { phase: "waiting" };
-  /** Ends with the phase. It is the next dial, the deadline of the one under way, or the next probe. */
+  /** The current phase's timer: the next dial, the dial's deadline, or the next probe. A phase change cancels it. */
   #timer: Timer | undefined;
-  /** The state that was last reported to the core. */
+  /** The state that was last reported to the owner. */
   #reported: "up" | "down" | "refused" | undefined;
   /**
-   * The link has been up before. Only then is the address known to be right, so that a refused dial proves that the
-   * process is gone.
+   * True once the link has been up. Until then the address may be wrong, so a refused dial does not prove that the
+   * peer's process is gone.
    */
   #wasUp = false;
 
@@ -102,19 +102,19 @@ export class Link implements Address {
     this.#dial();
   }
 
-  /** Where messages for the peer go now; `undefined` without an open connection, or to a node of another cluster. */
+  /** The outbox for the peer; `undefined` if the link is not up, or if the peer belongs to another cluster. */
   get sink(): Sink<PeerMessage> | undefined {
     const state = this.#state;
     if (state.phase !== "up") return undefined;
     return refuseCluster(this.#setup.credentials, state.clusterId) === undefined ? state.outbox : undefined;
   }
 
-  /** Whether the link is up to a peer that has not proved the secret. */
+  /** Whether the link is up to a peer that has not proved that it knows the secret. */
   get isAnonymous(): boolean {
     return this.#state.phase === "up" && !this.#state.isProven;
   }
 
-  /** Closes the link permanently, and notifies the core if the link was up. */
+  /** Closes the link permanently, and notifies the owner if the link was up. */
   close(reason: string, abrupt: boolean): void {
     const { phase, connection } = this.#state;
     if (phase === "closed") return;
@@ -123,7 +123,7 @@ export class Link implements Address {
     if (this.#reported === "up") this.#report("down");
   }
 
-  /** The peer has dialed this node, so whatever made the last dials fail may be over. */
+  /** Called when the peer has dialed this node. The peer is probably reachable again, so the next dial comes sooner. */
   peerConnected(): void {
     const { phase } = this.#state;
     if (phase === "up" || phase === "closed") return;
@@ -221,7 +221,7 @@ export class Link implements Address {
     this.#setTimer(this.#setup.probeMs, () => {
       if (up.unansweredProbes >= MAX_UNANSWERED_PROBES)
         return this.#cut(`no answer to ${MAX_UNANSWERED_PROBES} heartbeat probes`);
-      // Since the hello this node may have joined another cluster than the peer's.
+      // Since the handshake, this node may have joined a cluster other than the peer's.
       const refusal = refuseCluster(this.#setup.credentials, up.clusterId);
       if (refusal !== undefined) return this.#rejected("us", refusal);
       up.unansweredProbes++;

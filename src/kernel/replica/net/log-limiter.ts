@@ -5,7 +5,7 @@
  */
 
 const WINDOW_MS = 60_000;
-/** The texts contain what callers claim about themselves, so a caller can vary them without end. */
+/** Bounds the different texts per window. Texts quote what callers send, so there can be any number of them. */
 const MAX_TEXTS = 100;
 
 /** Admits each text once a minute, and at most 100 different texts a minute. */
@@ -13,7 +13,7 @@ export class LogLimiter {
   /** Oldest first. */
   readonly #logged: Map<string, { readonly at: number; repeats: number }> = new Map();
 
-  /** The text to log, or `undefined` to log nothing. */
+  /** Returns the text to log, with the number of suppressed repeats, or `undefined` to log nothing. */
   admit(text: string, now: number): string | undefined {
     const before = this.#logged.get(text);
     if (before !== undefined && now - before.at < WINDOW_MS) {

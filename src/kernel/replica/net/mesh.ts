@@ -51,21 +51,21 @@ export class Mesh implements LinkOwner {
     return this.#links.get(id)?.sink;
   }
 
-  /** The peers that are connected, in either direction, without having proved the secret. */
+  /** The peers that are connected, in either direction, without having proved that they know the secret. */
   anonymous(): string[] {
     const dialed = [...this.#links.values()].filter((link) => link.isAnonymous).map(({ id }) => id);
     const inbound = [...this.#inbound.values()].filter((peer) => peer.isAnonymous).map(({ identity }) => identity.id);
     return [...new Set([...dialed, ...inbound])].sort().map((id) => `node ${quoted(id)}`);
   }
 
-  /** Names each id that two processes are using. */
+  /** Returns a warning for each node id that two processes are using. */
   problems(): string[] {
     const now = this.#options.link.environment.now();
     return [...this.#inbound].flatMap(([id, peer]) => peer.replacements.problem(id, now) ?? []);
   }
 
   /**
-   * Takes a connection that a peer has dialed. It replaces the peer's older connection, whose remaining messages are
+   * Accepts a connection that a peer has dialed. It replaces the peer's older connection, whose remaining messages are
    * dropped.
    */
   admit(hello: Hello, connection: Connection, control: ConnectionControl): Endpoint {

@@ -7,21 +7,19 @@ import type { Storage } from "../../protocol/storage.ts";
 import type { Connection } from "../../protocol/transport.ts";
 import type { UnreadBudget } from "./unread-budget.ts";
 
-/**
- * Answers up to this size are never refused for lack of capacity, and count against the budget only when they are sent.
- */
+/** Answers up to this size are never refused for lack of space, and count against `UnreadBudget` only once sent. */
 export const SHORT_BYTES: number = 4 * 1024;
 
-/** Takes messages of one kind. */
+/** A destination for messages. */
 export interface Sink<M> {
   push(message: M): void;
-  /** The connection has ended, so further messages are dropped. */
+  /** True once the connection has ended. Further messages are dropped. */
   readonly isClosed?: boolean;
-  /** Ends the connection. A receiver that would miss a message must reconnect and start again. */
+  /** Ends the connection. Used instead of dropping single messages, so that the receiver reconnects and starts over. */
   cutOff?(reason: string): void;
 }
 
-/** The most messages that wait in one outbox while the node may not answer. */
+/** The most messages that may wait in one outbox while `Storage.mayAnswer` is false. */
 const MAX_WAITING = 20_000;
 
 type Waiting = Pick<Outbox<unknown>, "flush" | "postpone" | "isClosed">;
@@ -45,7 +43,7 @@ export class Outgoing {
 
   flush(): void {
     if (this.#waiting.length === 0) return;
-    // Asked after the messages were computed, so they date from a time at which this process owned the data.
+    // Checking the storage's lock now proves that this process still held it when it computed the messages.
     if (this.#storage.mayAnswer?.(this.#scheduleFlush) === false) {
       for (const outbox of this.#waiting) outbox.postpone(this.#maxQueuedBytes);
       this.#waiting = this.#waiting.filter(({ isClosed }) => !isClosed);
@@ -64,7 +62,7 @@ export interface OutboxOptions<M> {
   readonly encode: (messages: readonly M[]) => readonly Uint8Array[];
   /** Ends the connection and logs the reason. */
   readonly cutOff: (reason: string) => void;
-  /** Absent for peers, whose traffic has its own window. */
+  /** Absent for peers, whose traffic has its own flow control. */
   readonly budget?: UnreadBudget;
 }
 
@@ -80,7 +78,7 @@ export class Outbox<M> implements Sink<M> {
     this.#options = options;
   }
 
-  /** The known bytes that wait in this outbox and in the transport. */
+  /** The unsent bytes in this outbox and in the transport. Messages pushed without a size count only once flushed. */
   get queuedBytes(): number {
     return this.#bytes + this.#options.connection.queuedBytes;
   }

@@ -9,9 +9,9 @@
  *                        incarnation)
  * ```
  *
- * The nonces defeat a replay, the two keys a reflection, and the listener's id a proof that is passed on to another
- * node. The dialer goes first, so a caller without the secret gets nothing to guess the secret from. A node without a
- * secret ignores the nonce and answers with a plain welcome.
+ * The nonces prevent replay attacks, and the two keys prevent reflection. The listener's id stops a proof from being
+ * forwarded to another node. The dialer proves first, so an attacker who dials gets no HMAC from which to guess the
+ * secret. A node without a secret ignores the nonce and answers with a plain welcome.
  * @module
  */
 import { quoted } from "../../auth/rights.ts";
@@ -23,9 +23,9 @@ import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { type LocalNode, peerHello, refuseWelcome, rejection } from "./handshake.ts";
 
-/** What both proofs of one handshake cover. */
+/** The data that both proofs of a handshake sign. */
 export interface Transcript {
-  /** The frame as it was sent. It contains the dialer's nonce, id, role and versions. */
+  /** The hello frame as sent. It contains the dialer's nonce, id, role and versions. */
   readonly hello: Uint8Array;
   /** The listener's nonce. */
   readonly nonce: Uint8Array;

@@ -9,19 +9,19 @@ import type { VersionsOnHold } from "../../protocol/access.ts";
 
 export class ProvisionalCalls {
   readonly onHold: VersionsOnHold;
-  /** By machine: the last version that may run the calls which this client was allowed. */
+  /** For each machine, the newest version whose rules allow the calls that this client has made. */
   #allowedUpTo: Map<string, number> | undefined;
 
   constructor(onHold: VersionsOnHold) {
     this.onHold = onHold;
   }
 
-  /** Whether a call was allowed only because of a hold that has ended since. It may still wait somewhere in the node. */
+  /** Whether a call was allowed only because of a hold that has ended since. The call may still be queued. */
   get hasOutlivedHold(): boolean {
     return this.#allowedUpTo?.entries().some(([machine, version]) => this.onHold.limitOf(machine) !== version) ?? false;
   }
 
-  /** Returns the verdict's refusal, if it is one. */
+  /** Records a `whileOnHold` verdict. Returns the code and text if the verdict is a refusal. */
   follow(verdict: Verdict): Pick<Verdict & { readonly type: "refused" }, "code" | "text"> | undefined {
     if (verdict.type === "whileOnHold") (this.#allowedUpTo ??= new Map()).getOrInsert(verdict.machine, verdict.version);
     return verdict.type === "refused" ? { code: verdict.code, text: verdict.text } : undefined;

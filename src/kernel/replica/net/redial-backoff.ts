@@ -12,8 +12,8 @@ const MAX_RETRY_MS = 500;
 const FIRST_REJECTED_MS = 1_000;
 const MAX_REJECTED_MS = 10_000;
 /**
- * A connection that lasts less than this counts as a failure, from the second such connection on. Otherwise two nodes
- * that close each other's connections would redial in a tight loop.
+ * Connections that last less than this count as failures, except for the first in a row. Otherwise two nodes that close
+ * each other's connections would redial in a tight loop.
  */
 const STEADY_MS = 1_000;
 
@@ -33,7 +33,7 @@ export class RedialBackoff {
     this.#rejections = 0;
   }
 
-  /** The first redial is immediate: it finds out whether the peer's process is gone. A failed dial has no `upSince`. */
+  /** Returns the wait. The first is 0, to learn quickly whether the peer is gone. A failed dial has no `upSince`. */
   afterLoss(upSince: number | undefined): number {
     if (upSince !== undefined) {
       const isSteady = this.#environment.now() - upSince >= STEADY_MS;
@@ -51,8 +51,8 @@ export class RedialBackoff {
   }
 
   /**
-   * Starts the back-off over, and returns the new wait or `undefined` to keep the current one. The minimum intervals
-   * keep two nodes from triggering each other in a loop.
+   * Called when the peer has dialed this node. Returns a new wait, or `undefined` to keep the current wait. The resets
+   * are rate-limited, so that two nodes cannot trigger each other's dials in a loop.
    */
   afterPeerConnected(): number | undefined {
     const now = this.#environment.now();

@@ -1,7 +1,7 @@
 /**
  * Bounds the bytes that wait to be sent on all client connections together, so that clients that do not read cannot
  * exhaust the node's memory. Above half of the budget, long answers are refused and stalled connections are closed.
- * Above all of it, the fullest connections are closed.
+ * Above the whole budget, the connections with the longest queues are closed.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";
@@ -21,7 +21,7 @@ const RECOUNT_MS = 10;
 export class UnreadBudget {
   readonly maxBytes: number;
   readonly #environment: Pick<Environment, "now">;
-  /** The connections with unsent bytes when last counted. Queues drain unnoticed, so these counts may be too high. */
+  /** The connections with unsent bytes when last counted. Draining is not reported, so counts may be too high. */
   readonly #queues: Map<Reader, { bytes: number; readonly since: number }> = new Map();
   #bytes = 0;
   #recountedAt = Number.NEGATIVE_INFINITY;

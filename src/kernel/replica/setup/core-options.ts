@@ -54,7 +54,7 @@ function isInRange(name: Name, value: unknown): boolean {
   return value >= range[0] && value <= range[1] && (allowsFractions || Number.isInteger(value));
 }
 
-/** States the range that the other options leave, so that any value in the message would be accepted. */
+/** The message gives the range that is valid with the other options as they are, not just the option's own range. */
 function rangeError(name: Name, value: unknown, options: CoreOptions, nodes: number): ViewstampError {
   const { range, allowsFractions, allowsInfinity } = CORE_OPTIONS[name];
   const fits = (one: number): boolean => conflictIn({ ...options, [name]: one }, nodes) === undefined;
@@ -66,8 +66,8 @@ function rangeError(name: Name, value: unknown, options: CoreOptions, nodes: num
 }
 
 /**
- * Bisects from `inside`, which is a valid value, towards `end`. Every conflict between options is an upper or lower
- * bound, so the valid values have no gaps.
+ * Returns the valid value nearest to `end`, by binary search from the valid value `inside`. Every conflict between
+ * options is an upper or lower bound, so the valid values have no gaps.
  */
 function lastFitting(inside: number, end: number, fits: (value: number) => boolean): number {
   if (fits(end)) return end;
@@ -76,7 +76,7 @@ function lastFitting(inside: number, end: number, fits: (value: number) => boole
   return fits(middle) ? lastFitting(middle, end, fits) : lastFitting(inside, middle, fits);
 }
 
-/** The error for the first pair of options that contradict each other. */
+/** Returns the error for the first pair of options that contradict each other. */
 function conflictIn(options: CoreOptions, nodes: number): ViewstampError | undefined {
   const { heartbeatMs, suspectMs, minCopies, forgetAfterMs, minSessionTtlMs, maxSessionTtlMs } = options;
   const { maxBodyBytes, maxInvokeBytes, maxInFlightBytes, maxPendingBytes } = options;

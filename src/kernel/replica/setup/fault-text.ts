@@ -15,7 +15,7 @@ export function faultText({ machine, where, viewstamp, error }: MachineFault): s
   return `machine "${machine}" failed in ${where}${at}: ${why}${lineOf(error)}${advice}`;
 }
 
-/** The top stack frame of the error outside a `Table`, which points into the machine's code. */
+/** Returns the first stack frame below those of `Table`, which is a line of the machine's own code. */
 function lineOf(error: unknown): string {
   const stack = (error instanceof Error && error.stack) || "";
   const frames = Array.from(stack.matchAll(/\n\s*at ([^\n]+)/g), ([, frame = ""]) => frame);

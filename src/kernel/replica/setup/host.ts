@@ -16,11 +16,11 @@ import type { HostUptime } from "../uptime-watch.ts";
 export interface Host {
   /** @throws {ViewstampError} `InvalidOptions` */
   readonly assemble: (machines: readonly AnyMachine[], passive: readonly AnyMachine[]) => Assembly;
-  /** For options that name no transport. */
+  /** Called if the options have no `transport`. */
   readonly defaultTransport: () => Transport;
-  /** The memory that the node divides into shares. */
+  /** The heap limit, from which the node's default limits are derived. */
   readonly heapBytes: number;
-  /** The memory of the machine or container. */
+  /** The memory of the host or container. */
   readonly memoryBytes: number;
   /** See `ReplicaSetup.runtime`. */
   readonly runtime: string;

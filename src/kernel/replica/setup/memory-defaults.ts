@@ -11,7 +11,7 @@ const KIB = 1024;
 
 const { lasting, bursts, buffers } = HEAP_SHARES;
 
-/** A log entry takes about 0.4 KiB of heap besides its encoding, and the log retains two snapshot intervals. */
+/** A log entry takes about 0.4 KiB of heap besides its bytes, and the log spans two snapshot intervals. */
 const HEAP_BYTES_PER_ENTRY = (2 * 0.4 * KIB) / lasting.log;
 
 /** `maxPendingBytes` applies separately to queued commands, appended commands, reads, local reads and subscriptions. */
@@ -32,7 +32,7 @@ export function coreMemoryDefaults(heapBytes: number): Partial<CoreOptions> {
     maxRetainedReplyBytes: atMost(maxRetainedReplyBytes!, heapBytes * buffers.retainedReplies),
     maxSessions: atMost(maxSessions, (heapBytes * lasting.sessions) / SESSION_BYTES),
     maxSubscriptions: atMost(maxSubscriptions!, (heapBytes * lasting.subscriptions) / SUBSCRIPTION_BYTES),
-    // These two limits must stay above the amount that is being replicated at one time.
+    // These two limits must exceed what can be in flight to the backups at one time.
     maxPendingEntries: Math.max(
       2 * DRIVER_LIMITS.maxBacklog,
       atMost(maxPendingEntries, (heapBytes * lasting.pendingCalls) / PENDING_CALL_BYTES),

@@ -56,14 +56,14 @@ export interface ReplicaOptions extends Partial<TuningOptions> {
    */
   readonly maxClients?: number;
   /**
-   * The cluster's secret, at least 32 characters: `viewstamp secret` prints one. Peers must prove it, and clients need
-   * a credential signed with it. During a rotation, give a list; all are accepted. Only a node on loopback may
-   * go without one.
+   * The cluster's secret, at least 32 characters: `viewstamp secret` prints one. Peers must prove that they know it,
+   * and clients need a credential signed with it. During a rotation, give a list; all are accepted. Only a node on
+   * loopback needs no secret.
    */
   readonly secret?: string | readonly string[] | undefined;
   /**
-   * Admits peers and clients that present no proof, with every right. A node without a `secret` needs it if others can
-   * reach it, or if its data has had one. With a `secret`, `status` lists those callers under `anonymous`.
+   * Admits unauthenticated peers and clients, with every right. A node without a `secret` needs this option if other
+   * hosts can reach it, or if it last ran with a secret. With a `secret`, `status` lists them under `anonymous`.
    * @default false
    */
   readonly allowAnonymous?: boolean | undefined;
@@ -97,7 +97,7 @@ const NODE_NAMES: readonly Exclude<keyof ReplicaOptions, keyof TuningOptions>[] 
 ];
 const CLUSTER_EXAMPLE = '{ a: "ws://host:7001", … }';
 
-/** Nodes accept the same spellings as clients. Anything else is left for `checkShape`, which names the option. */
+/** Normalizes the addresses as clients do. Invalid values are left for `checkShape`, whose errors name the option. */
 export function withStandardAddresses(given: ReplicaOptions, defaultTransport: () => Transport): Named {
   if (typeof given !== "object" || given === null || Array.isArray(given)) return given as Named;
   const { cluster, listen, advertise } = given;
@@ -121,7 +121,7 @@ export function withStandardAddresses(given: ReplicaOptions, defaultTransport: (
   } as Named;
 }
 
-/** `parseSecrets` checks the secret, because its errors never show the value. */
+/** Does not check `secret`: these errors show the invalid value, so `parseSecrets` checks it instead. */
 export function checkShape(options: Named): void {
   if (typeof options !== "object" || options === null)
     throw invalidOption("options", "the options of a replica must be an object");
@@ -198,8 +198,8 @@ export function addressesOf({ id, cluster, listen, advertise }: Named): Addresse
 }
 
 /**
- * Refuses addresses that the transport cannot dial, which would otherwise show only as an endless wait. Port 0 is never
- * dialed.
+ * Refuses addresses that the transport cannot dial, because the node would otherwise wait forever without an error.
+ * Port 0 is never dialed.
  */
 export function checkDialed({ cluster, advertise }: Named, transport: Transport): void {
   for (const url of [...Object.values(cluster), ...(advertise === undefined ? [] : [advertise])]) {

@@ -22,7 +22,7 @@ import { driverMemoryDefaults } from "./memory-defaults.ts";
 import { addressesOf, checkDialed, checkShape, type ReplicaOptions, withStandardAddresses } from "./options.ts";
 
 /**
- * Everything a replica needs, defaults filled in.
+ * Returns the validated options, with defaults filled in.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function setupOn(host: Host, given: ReplicaOptions): ReplicaSetup {
@@ -79,8 +79,8 @@ export function setupOn(host: Host, given: ReplicaOptions): ReplicaSetup {
         maxOpenFiles,
         listed.length,
       ),
-      // Commands should wait in order instead of being refused, so this limit stays well below the one at which the
-      // core refuses them.
+      // Commands should queue rather than be refused, so this limit stays well below `maxPendingEntries`, at which they
+      // are refused.
       maxBacklog: Math.max(DRIVER_LIMITS.maxBacklog, Math.floor(core.maxPendingEntries / 5)),
       // A handshake takes three round trips: TCP, the WebSocket upgrade and the hello.
       helloMs: Math.max(DRIVER_LIMITS.helloMs, 4 * core.suspectMs),
