@@ -8,7 +8,7 @@ import type { Entry } from "../protocol/entry.ts";
 import { BLOCK_HEAD_BYTES, type FileId, sealBlock } from "./blocks.ts";
 import { type LogRecord, writeRecord } from "./records.ts";
 
-/** A block of this size takes no further record. A reader decodes a block in one step, so this bounds the pause. */
+/** A block is closed once it has this size. A reader decodes a block in one step, so this bounds its pause. */
 const FULL_BYTES = 64 << 10;
 /** A buffer that has grown beyond this is released after its batch. */
 const MAX_BUFFER_BYTES = 4 << 20;
@@ -33,8 +33,8 @@ export class Batch {
   }
 
   /**
-   * The bytes to append at `offset`, valid until the next call. Without records, they are one empty block that carries
-   * the watermark.
+   * Returns the bytes to append at `offset`, which stay valid until the next call. `watermark` is the file's durable
+   * length. Without records, the result is one empty block that only carries the watermark.
    */
   finish(id: FileId, offset: number, watermark: number): Uint8Array {
     if (this.#starts.length === 0) this.#beginBlock();
@@ -56,7 +56,7 @@ export class Batch {
   }
 }
 
-/** Splits a long append. A crash between the parts still leaves a prefix of the record stream. */
+/** Splits a long `append` into several. A crash between them is safe, because it leaves a prefix of the entries. */
 function partsOf(record: LogRecord): readonly LogRecord[] {
   if (record.kind !== "append") return [record];
   const parts: LogRecord[] = [];

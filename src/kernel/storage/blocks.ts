@@ -3,9 +3,9 @@
  *
  * The header has 20 bytes: `"VSTAMP"`, kind u8, format version u8, file id (8 random bytes), and their CRC-32 u32.
  *
- * A block has 32 bytes and its content: CRC-32 of the rest u32, content length u32, file id, own offset f64, watermark
- * f64. The watermark is the offset up to which the file was durable when the block was written. The unguessable id and
- * the offset distinguish a block from user data that imitates one, and from a misplaced block.
+ * A block has a 32-byte header before its content: CRC-32 of the rest u32, content length u32, file id, own offset f64,
+ * watermark f64. The watermark is the offset up to which the file was durable when the block was written. The
+ * unguessable id and the offset distinguish a block from user data that imitates one, and from a misplaced block.
  * @module
  */
 import { f64At, putF64, putU32, u32At } from "../protocol/codec/bytes.ts";
@@ -13,9 +13,9 @@ import { crc32 } from "../util/crc32.ts";
 import { NewerFormat } from "./errors.ts";
 
 const MAGIC = [0x56, 0x53, 0x54, 0x41, 0x4d, 0x50];
-/** Since format 2, a segment records its own number. */
+/** Since format 2, a segment (a file of the log) records its own number. */
 const FORMAT = 2;
-/** For segments only: format 2, but zeros after the blocks are padding instead of a torn write. */
+/** Like format 2, but zeros after the last block are padding and not a torn write. Only log segments use it. */
 const PADDED_FORMAT = 3;
 export const HEAD_BYTES = 20;
 export const BLOCK_HEAD_BYTES = 32;
@@ -61,7 +61,7 @@ export function headOf(kind: FileKind, id: FileId, isPadded = false): Uint8Array
 }
 
 /**
- * The file's id, or `undefined` if the bytes are not a header of that kind.
+ * Returns the file's id, or `undefined` if the bytes are not a header of that kind.
  * @throws {NewerFormat} for a later format
  */
 export function readHead(bytes: Uint8Array, kind: FileKind): FileId | undefined {
@@ -104,7 +104,7 @@ export function sealBlock(
   putU32(target, start, crc32(target, start + 4, end));
 }
 
-/** A single block around `content`. */
+/** Returns one block that contains `content`. */
 export function blockOf(content: Uint8Array, id: FileId, offset: number, watermark: number): Uint8Array {
   const block = new Uint8Array(BLOCK_HEAD_BYTES + content.length);
   block.set(content, BLOCK_HEAD_BYTES);
@@ -112,7 +112,7 @@ export function blockOf(content: Uint8Array, id: FileId, offset: number, waterma
   return block;
 }
 
-/** `more`: the block is `bytes` long, and the buffer has only a part of it. */
+/** `more` means that the buffer ends inside the block, and that `bytes` bytes from its start are needed. */
 export type Parsed =
   | { readonly type: "block"; readonly content: Uint8Array; readonly watermark: number; readonly bytes: number }
   | { readonly type: "more"; readonly bytes: number }

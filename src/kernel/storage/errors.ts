@@ -17,7 +17,7 @@ export class Unreadable extends Corruption {}
 /** A record that cannot follow those before it. In a stored log that is corruption, and in a write it is a bug. */
 export class Contradiction extends Corruption {}
 
-/** An intact header of another kind of file. */
+/** The file has an intact header, but is not the expected kind of file. */
 export class OtherKind extends Corruption {
   readonly kind: string;
 
@@ -45,18 +45,18 @@ export function codeIn(error: unknown): string {
   return QUOTA_ERRNOS.includes(errno) || /quota exceeded \(os error/i.test(message) ? "EDQUOT" : String(code);
 }
 
-/** A failed `assert`, or an error that the engine throws at faulty code. Those of `node:fs` have a code. */
+/** True for a failed `assert` or an engine error such as `TypeError`, unless it has a code, as `node:fs` errors do. */
 export function isBug(error: unknown): boolean {
   if (hasCode(error, "Internal")) return true;
   return [TypeError, RangeError, ReferenceError].some((kind) => error instanceof kind) && codeIn(error) === "";
 }
 
-/** Whether a decoder or a log has refused an intact block. Nothing else that they throw is a verdict on the bytes. */
+/** True if a block's checksum was right but its content is invalid. Other exceptions do not prove corruption. */
 export function isInvalidContent(error: unknown): error is Error {
   return hasCode(error, "BadMessage") || error instanceof Contradiction;
 }
 
-/** `undefined` if the decoder refuses the bytes. */
+/** Returns `undefined` if the bytes are invalid. */
 export function tryDecoding<T>(decode: () => T): T | undefined {
   try {
     return decode();
@@ -70,7 +70,7 @@ export function isGone(error: unknown): boolean {
   return codeIn(error) === "ENOENT";
 }
 
-/** Whether `readSnapshotChunk` has found the newest snapshot corrupt, in a storage that still accepts a new one. */
+/** Whether `readSnapshotChunk` has found the newest snapshot corrupt, while the storage itself still works. */
 export function isCorruptSnapshot(error: unknown): boolean {
   return hasCode(error, "StorageFailed") && error.data["isCorruptSnapshot"] === true;
 }

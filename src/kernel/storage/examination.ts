@@ -25,14 +25,14 @@ export type Verdict =
       readonly type: "corrupt";
       readonly reason: string;
       readonly clusterId: ClusterId | undefined;
-      /** The verdict rests on a read that failed, so the bytes may be intact. */
+      /** True if a read failed, in which case the stored bytes may still be intact. */
       readonly isUnreadable: boolean;
     };
 
 export interface Finding {
   /** All files. */
   readonly files: Inventory;
-  /** The files that the quarantine note does not cover. */
+  /** The files in use, without those that `note` (the record of the last quarantine) has set aside. */
   readonly inventory: Inventory;
   readonly note: QuarantineNote | undefined;
   readonly verdict: Verdict;
@@ -43,7 +43,7 @@ export interface ExamineOptions {
   readonly keepsEntries: boolean;
 }
 
-/** Corruption is a verdict. Any other failure is thrown: an I/O error, or data that a later release wrote. */
+/** Reports corruption in the verdict. Throws on an I/O error, or on data that a later release wrote. */
 export function* examine(disk: DiskReader, { keepsEntries }: ExamineOptions): Steps<Finding> {
   const files = takeInventory(yield* listFiles(disk));
   const note = yield* catching(Corruption, readNote(disk, files));
@@ -52,7 +52,7 @@ export function* examine(disk: DiskReader, { keepsEntries }: ExamineOptions): St
   return { files, inventory, note, verdict: yield* judge(disk, inventory, keepsEntries) };
 }
 
-/** The log and the snapshot that it names must both be intact. An older snapshot never stands in for the newest. */
+/** The log and the snapshot that it names must both be intact. There is no fallback to an older snapshot. */
 function* judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean): Steps<Verdict> {
   const { segments, snapshots, watermarks } = inventory;
   if (segments.length + snapshots.length + watermarks.length === 0) return { type: "empty" };
@@ -75,8 +75,8 @@ function* judge(disk: DiskReader, inventory: Inventory, keepsEntries: boolean): 
 }
 
 /**
- * The quarantine note is missing or corrupt, but the names of quarantined files carry its number. A node that has
- * received data since needs no note. Any other must not be mistaken for a new node, so it is quarantined again.
+ * Handles a missing or corrupt quarantine note, whose number is also in the quarantined files' names. If the node has
+ * received data since, it needs no note. Otherwise it could be mistaken for a new node, so it is quarantined again.
  */
 function* examineWithoutNote(
   disk: DiskReader,
@@ -89,7 +89,7 @@ function* examineWithoutNote(
   const inventory = withoutQuarantined(files, note);
   const verdict = yield* judge(disk, inventory, keepsEntries);
   if (files.lastQuarantine > 0 && hasBegun(verdict)) return { files, inventory, note, verdict };
-  // The note contained the cluster id, so we take that from as much of the log as is readable.
+  // The note contained the cluster id, so read the id from whatever is left of the log.
   const replay = new LogReplay(disk, files, false);
   yield* catching(Corruption, replay.run());
   const isUnreadable = fault instanceof Unreadable || (verdict.type === "corrupt" && verdict.isUnreadable);
@@ -117,7 +117,7 @@ function withoutQuarantined(files: Inventory, { from }: QuarantineNote): Invento
   };
 }
 
-/** The snapshot that the log refers to. Throws `Corruption` unless it is intact. */
+/** Returns the snapshot that the log refers to. Throws `Corruption` unless it is intact. */
 export function* findSnapshot(
   disk: DiskReader,
   inventory: Inventory,
@@ -127,7 +127,7 @@ export function* findSnapshot(
   return note && (yield* verifySnapshot(disk, note, inventory.bytesOf.get(snapshotName(note.number))));
 }
 
-/** What log and snapshot lack to form a complete state; `undefined` if nothing. */
+/** Describes what is missing if the log and the snapshot do not form a complete state; otherwise `undefined`. */
 export function whatLacks(stored: StoredState, snapshot: StoredSnapshot | undefined): string | undefined {
   const { base } = stored;
   if (base.seqno > (snapshot?.note.at.seqno ?? 0))

@@ -1,6 +1,6 @@
 /**
- * Recognises the errors of a full disk and of a lack of file descriptors, and retries operations whose failure may soon
- * pass.
+ * Recognises the errors of a full disk and of a lack of file descriptors, and retries operations that fail with a
+ * transient error.
  * @module
  */
 import { real } from "../time/real.ts";
@@ -23,7 +23,7 @@ export function isFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(codeIn(error));
 }
 
-/** For tidying up. On a full disk even a removal can fail, and a later start then removes the file. */
+/** Runs a clean-up step and ignores a full disk, on which even a removal can fail. A later start cleans up again. */
 export function* unlessFull(operation: Call): Steps {
   yield (done) => operation((error) => done(isFull(error) ? undefined : error));
 }

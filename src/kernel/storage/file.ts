@@ -14,8 +14,8 @@ import { type GuardRecord, recordedGuard, recordGuard } from "./file/secured.ts"
 import { logStorage } from "./log-storage.ts";
 
 /**
- * The zeros that are written ahead of the log, so that a commit need not grow the file. This is enough for thousands of
- * small commits, and syncing it delays one by a few milliseconds at most.
+ * How many zeros are written ahead of the log, so that a commit need not grow the file. This is enough for thousands of
+ * small commits, and syncing the zeros delays one commit by a few milliseconds at most.
  */
 const PADDING_BYTES = 512 * 1024;
 
@@ -23,7 +23,7 @@ const PADDING_BYTES = 512 * 1024;
 export interface FileStorageOptions {
   /**
    * Syncs small writes on the event loop while the disk is fast, which makes a commit cheaper. A disk that suddenly
-   * hangs then stops the whole process, so use it only in a process that is nothing but a node.
+   * hangs then stops the whole process, so use it only in a process that runs only the node.
    * @default false
    */
   readonly inlineSync?: boolean | undefined;
@@ -34,8 +34,8 @@ export interface FileStorageOptions {
  * missing directory when it starts, with mode 0700, and creates files with mode 0600. Existing modes are not changed.
  *
  * Each replica needs its own directory. Starting fails with `DataInUse` if a running process uses the directory. If the
- * kernel cannot tell whether the last user has ended, it takes three seconds to find out. Starting fails with
- * `StorageFailed` if the directory is not writable or was written by a newer version of viewstamp.
+ * operating system cannot tell whether the previous process has exited, the check takes three seconds. Starting fails
+ * with `StorageFailed` if the directory is not writable or was written by a newer version of viewstamp.
  *
  * @param directory a path, relative to the working directory or absolute
  * @throws {ViewstampError} `InvalidOptions` if `directory` is not a path

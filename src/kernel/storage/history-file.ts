@@ -1,9 +1,9 @@
 /**
  * Reads and writes the file `key-history`, which lists the changes to keys just before the newest snapshot, so that a
- * client's watch can resume across a restart. The file has that snapshot's id, and is ignored with any other.
+ * client's watch can resume across a restart. The file carries that snapshot's id, and is ignored if it differs.
  *
- * Without the file, a watcher only has to read its keys again. So it is never synced, a corrupt one counts as missing,
- * and a failed write does not fail the storage.
+ * Without the file, a watcher only has to read its keys again. So the file is never synced, a corrupt file counts as
+ * missing, and a failed write does not fail the storage.
  * @module
  */
 import { blockOf, fileIdOf, HEAD_BYTES, headOf, hexOfId } from "./blocks.ts";
@@ -12,7 +12,7 @@ import { HISTORY_NAME } from "./names.ts";
 import { readFileHead, readFirstBlock } from "./scan.ts";
 import { call, closeQuietly, ignoringFailure, type Steps } from "./steps.ts";
 
-/** The log and the spare files need the last free space more. */
+/** With less free space than this, no history is written, because the log and the snapshots matter more. */
 const MIN_FREE_BYTES = 32 << 20;
 
 export class HistoryFile {
@@ -27,7 +27,7 @@ export class HistoryFile {
     this.#exists = exists;
   }
 
-  /** Never fails. If a write is in progress, that one goes on to write this history. */
+  /** Never fails. If a write is in progress, this only queues the history, and the running write stores it next. */
   *write(snapshotId: string, history: Uint8Array | undefined): Steps {
     this.#queued = { snapshotId, history };
     if (this.#isWriting) return;
@@ -57,7 +57,7 @@ export class HistoryFile {
   }
 }
 
-/** `undefined` unless the file, which has so many bytes, is intact and belongs to the snapshot. */
+/** Returns `undefined` unless the file is intact and belongs to the snapshot. `bytes` is the file's size. */
 export function* readHistory(
   disk: DiskReader,
   bytes: number,

@@ -16,9 +16,7 @@ import { catchError, closeQuietly, inSequence, run, type Steps } from "./steps.t
 import type { StoredState } from "./stored-state.ts";
 import type { WatermarkFile } from "./watermark.ts";
 
-/**
- * Limits a batch. After a disk stall, copying and checksumming the whole backlog at once would block the event loop.
- */
+/** The size limit of a batch. After a disk stall, checksumming the whole backlog would block the event loop. */
 const BATCH_BYTES = 2 << 20;
 
 export interface LogWriterOptions {
@@ -53,7 +51,7 @@ export class LogWriter {
   /** The callbacks of the batch in progress. */
   #committing: Done[] = [];
   #isBusy = false;
-  /** The error of every later write. */
+  /** Once set, every write fails with this error. */
   #failure: Error | undefined;
   #idle: (() => void) | undefined;
 
@@ -82,7 +80,7 @@ export class LogWriter {
     else this.#idle = callback;
   }
 
-  /** A log that has failed is not written to again, so it keeps its padding. */
+  /** Trims the zero padding from the segment, unless the log has failed and must not be written to again. */
   close(done: Done): void {
     const close = (failure?: Error): void =>
       this.#file.close((error) => this.#options.watermark.close((fault) => done(failure ?? error ?? fault)));
@@ -97,7 +95,7 @@ export class LogWriter {
   #next(): void {
     if (this.#isBusy || this.#failure !== undefined) return;
     const { segmentBytes, paddingBytes } = this.#options;
-    // A segment that cannot be padded is ended early, once the log gets enough writes to benefit from padding.
+    // A segment whose format allows no zero padding is ended early, so that a busy log soon gets a padded one.
     const maxBytes =
       !this.#segment.isPadded && paddingBytes > 0 ? Math.min(segmentBytes, paddingBytes / 8) : segmentBytes;
     const isFull = this.#bytes - this.#segment.from >= maxBytes;
@@ -152,7 +150,7 @@ export class LogWriter {
   }
 
   /**
-   * The new segment is durable before the old one is sealed, so a sealed segment without a successor proves data loss.
+   * Starts a new segment, and only then seals the old one. So a sealed segment without a successor proves data loss.
    */
   *#roll(): Steps {
     this.#isBusy = true;
@@ -206,7 +204,7 @@ export class LogWriter {
   }
 }
 
-/** Counts only entries, because other records are small. */
+/** Returns the size of the entries. Other records are small, and are not counted. */
 function bytesOf(records: readonly LogRecord[]): number {
   let bytes = 0;
   for (const record of records) {

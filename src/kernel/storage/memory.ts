@@ -24,7 +24,7 @@ export function memoryStorage(): Storage {
   return new MemoryStorage();
 }
 
-/** Not `queueMicrotask`, which Jest's fake timers replace. */
+/** Avoids `queueMicrotask`, because Jest's fake timers replace it. */
 function defer(callback: () => void): void {
   void Promise.resolve().then(callback);
 }
@@ -125,7 +125,7 @@ class MemoryStorage implements Storage {
     return { ...state, entries: [...state.entries] };
   }
 
-  /** Acts at once, and calls `done` after the call has returned. */
+  /** Runs `act` synchronously, and calls `done` in a microtask. */
   #answer(done: Done, act: () => void): void {
     let error = this.#isOpen ? this.#failure : new ViewstampError("Closed", "the storage is not open");
     if (error === undefined) {

@@ -9,10 +9,7 @@ import type { DiskFile } from "./disk.ts";
 import { isFull } from "./exhaustion.ts";
 import { type Call, inSequence } from "./steps.ts";
 
-/**
- * Padding doubles the bytes written. That is worthwhile only if it saves the journal commit of at least this many
- * syncs.
- */
+/** Padding doubles the bytes written, so it is added only if at least this many appends of the current size fit. */
 const MIN_APPENDS = 8;
 
 export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {
@@ -22,7 +19,7 @@ export class PaddedFile implements Pick<DiskFile, "append" | "sync" | "close"> {
   #end: number;
   #size: number;
 
-  /** The file has `bytes` of data and no padding yet. With `paddingBytes` 0 it never gets any. */
+  /** `file` has `bytes` of data and no padding yet. If `paddingBytes` is 0, it is never padded. */
   constructor(file: DiskFile, bytes: number, paddingBytes: number) {
     this.#file = file;
     this.#paddingBytes = paddingBytes;

@@ -18,7 +18,7 @@ export class PreviousFiles {
   readonly #disk: Disk;
   readonly #stored: StoredState;
   readonly #isEnabled: boolean;
-  /** The log is retained after this index. A start does not know it, and so may retain a segment too many. */
+  /** Entries after this index are retained. It is 0 after a start, so one segment too many may be retained. */
   #after = 0;
 
   constructor(disk: Disk, stored: StoredState, isEnabled: boolean) {
@@ -27,7 +27,7 @@ export class PreviousFiles {
     this.#isEnabled = isEnabled;
   }
 
-  /** A newer snapshot is recorded. The log's base does not pass `old` meanwhile, so no retained file is needed. */
+  /** Retains `old` and deletes the older retained files. The live log still reaches back to `old` at this point. */
   *replaceSnapshot(old: SnapshotRef | undefined): Steps {
     this.#after = old?.at.seqno ?? 0;
     const name = old && snapshotName(old.number);
@@ -37,24 +37,24 @@ export class PreviousFiles {
 
   *retireSegment(number: number): Steps {
     yield* this.#retire(segmentName(number), this.#stored.forgetSegment(number) > this.#after);
-    // `drop` may have listed the files during the renaming.
+    // A concurrent `drop` may have listed the directory before this rename, and missed the file.
     if (this.#after === Number.POSITIVE_INFINITY) yield* this.drop();
   }
 
-  /** Retains nothing until the next snapshot. */
+  /** Deletes all retained files, and retains no more until the next snapshot. */
   *drop(): Steps {
     this.#after = Number.POSITIVE_INFINITY;
     yield* this.#removeAllBut(undefined);
   }
 
-  /** A file that is missing counts as removed, because the node no longer needs it. */
+  /** Renames the file to `previous-*` if it must be retained, and otherwise deletes it. A missing file is no error. */
   *#retire(name: string, isNeeded: boolean): Steps {
     const disk = this.#disk;
     const isSingle = this.#stored.facts.view?.acceptors.length === 1;
     if (this.#isEnabled && isNeeded && isSingle) {
       try {
         yield (done) => disk.rename(name, previousName(name), done);
-        // If a power loss undid this change but not a later one, the next start would remove the file as a leftover.
+        // Sync now. If a power loss undid the rename, the next start could delete the file as a leftover.
         return yield* unlessFull((done) => disk.syncDirectory(done));
       } catch (error) {
         if (!isFull(error) && !isGone(error)) throw error;

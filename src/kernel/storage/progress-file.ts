@@ -19,7 +19,7 @@ import { readRecord, recordedResult } from "./result-file.ts";
 import { readFileHead } from "./scan.ts";
 import { call, closeQuietly, ignoringFailure, type Steps } from "./steps.ts";
 
-/** More than the longest record. All of it is written at the start, so that a full disk refuses no later write. */
+/** Larger than any record. The whole file is written up front, so that later writes succeed on a full disk. */
 const FILE_BYTES = 2048;
 
 const progressSchema: Schema<NodeProgress> = v.object({
@@ -33,7 +33,7 @@ export function readProgress(disk: DiskReader): Steps<NodeProgress | undefined> 
 
 export class ProgressFile {
   readonly #disk: Disk;
-  /** The size of the file that the start found. */
+  /** The file's size when the storage opened; `undefined` if there was no file. */
   readonly #foundBytes: number | undefined;
   #open: { readonly file: DiskFile; readonly id: FileId } | undefined;
   #writes = 0;
@@ -44,7 +44,7 @@ export class ProgressFile {
     this.#foundBytes = foundBytes;
   }
 
-  /** An intact file is used again, so that its record lasts until the next one. */
+  /** Reuses an intact file, so that the previous process's record survives until the first write. */
   *open(randomId: () => string): Steps {
     const disk = this.#disk;
     const head =

@@ -57,7 +57,7 @@ export function* renameQuarantined(disk: Disk, from: number, inventory: Inventor
   yield (done) => disk.syncDirectory(done);
 }
 
-/** The files that a note with this number covers and that still have their old names. */
+/** Returns the names of the files numbered below `from` that have not been renamed to `aside-*` yet. */
 export function namesBelow({ strays, segments, snapshots, watermarks }: Inventory, from: number): string[] {
   return [
     ...[...strays, ...segments].filter((number) => number < from).map(segmentName),

@@ -57,13 +57,13 @@ export interface Metadata {
   readonly snapshot: SnapshotRef | undefined;
 }
 
-/** The first block of a segment: the result of replaying all earlier segments, and the length of the previous one. */
+/** The first block of a segment: the state after all earlier segments, and the previous segment's length. */
 export interface Checkpoint {
   readonly previousBytes: number;
   readonly facts: Metadata;
   readonly base: Viewstamp;
   readonly spans: readonly Span[];
-  /** The segment's own number, which exposes a renamed copy. Format 1 does not have it. */
+  /** The segment's own number, so that a renamed file is detected. Format 1 does not have it. */
   readonly number: number | undefined;
 }
 

@@ -5,15 +5,15 @@
  * - empty: a new log begins.
  * - sound: a torn write is cut off, the rest is made durable, and the log continues.
  * - corrupt: the log or the newest snapshot has changed or is missing. No older snapshot is tried. The log, the
- *   snapshots and the watermark are all renamed to `aside-*`, and a new log begins. The state is empty and has
- *   `setAside`, so the node may only rejoin its cluster. A single node has none: `open` refuses it, and `serve` waits
- *   and warns. Only `viewstamp recover --force` uses the old data again.
+ * snapshots and the watermark are all renamed to `aside-*`, and a new log begins. The state is empty and has
+ * `setAside`, so the node may only rejoin its cluster. A single node has no cluster to rejoin: `open` refuses it, and
+ * `serve` waits and warns. Only `viewstamp recover --force` uses the old data again.
  *
- * Bytes that the disk fails to read count as corrupt, unless the node is alone. The fault may pass, and no peer would
- * replace its data, so it refuses to start.
+ * Bytes that the disk fails to read count as corrupt, except on a single node. That node refuses to start instead,
+ * because the error may be transient and no peer could replace its data.
  *
- * Any other I/O error or a bug is thrown, and quarantines nothing. Nor does an intact snapshot that the machines cannot
- * restore: `replica/boot.ts` fails the start.
+ * Any other I/O error, or a bug, is thrown and leaves the files in place. So does an intact snapshot that the machines
+ * cannot restore: `replica/boot.ts` fails the start.
  * @module
  */
 
@@ -96,8 +96,8 @@ function* beginLog(disk: Disk, randomId: RandomId, number: number): Steps<OpenLo
 }
 
 /**
- * The bytes that were read may be only in the page cache, so they are synced before the state is returned. Blocks above
- * the watermark are rewritten first: after a failed sync they are readable, but another sync would not save them.
+ * The bytes that were read may be only in the page cache, so they are synced before the state is returned. Blocks not
+ * known to be durable are rewritten first, because a second sync does not save bytes whose first sync failed.
  */
 function* continueLog(
   disk: Disk,
@@ -138,8 +138,9 @@ function leftovers({ strays, snapshots }: Inventory, snapshot: StoredSnapshot | 
 }
 
 /**
- * A former owner's pending writes may still reach the old segment, where bytes after the recorded end are ignored. They
- * cannot reach a new segment. The old one is cut only once that end is recorded, because the cut may be late too.
+ * Moves to a new segment, which a former owner's pending writes cannot reach. Its checkpoint records the old segment's
+ * length, and later bytes are ignored. The old segment is truncated only after that length is durable, because this
+ * process may itself be paused and replaced before the truncation takes effect.
  */
 function* leaveSeizedSegment(
   disk: Disk,
@@ -160,7 +161,7 @@ function* leaveSeizedSegment(
   return segment;
 }
 
-/** Writes the `base` record that a crash prevented, when a snapshot was about to replace the log. */
+/** Writes the `base` record, which discards the log, if a crash came between storing a snapshot and that record. */
 function* recordBase(stored: StoredState, segment: OpenSegment, at: Viewstamp): Steps<OpenSegment> {
   const { file, id, bytes } = segment;
   const batch = new Batch();

@@ -1,7 +1,7 @@
 /**
  * Reads the log's segment files at a start, oldest first, and rebuilds the stored state from their records. Any
  * contradiction counts as corruption: a segment whose first block does not match the previous segment, a record that
- * cannot follow the earlier ones, a missing last segment, or one that is shorter than was acknowledged.
+ * cannot follow the earlier ones, a missing last segment, or a log shorter than its acknowledged length.
  * @module
  */
 
@@ -24,7 +24,7 @@ export interface Replayed {
   readonly before: SegmentHead | undefined;
   /** Where to truncate the last segment: its size, unless its end is torn. */
   readonly end: number;
-  /** The last blocks, which no watermark proves to be durable. */
+  /** The last blocks, which are not known to be durable: they lie beyond every recorded durable length (watermark). */
   readonly aboveWatermark: readonly Block[];
 }
 
@@ -47,7 +47,7 @@ export class LogReplay {
     return known.map((facts) => facts?.identity?.clusterId).find((id) => id !== undefined);
   }
 
-  /** The state so far; after corruption, up to that point. `undefined` if not even the first checkpoint is readable. */
+  /** The state up to the end of the log or the first corruption; `undefined` if no segment header was readable. */
   get stored(): StoredState | undefined {
     return this.#stored;
   }
@@ -71,8 +71,8 @@ export class LogReplay {
   }
 
   /**
-   * Segments before a gap are obsolete only if the later ones continue them. A later segment that starts a new log was
-   * copied here, and either log may be the newer one.
+   * Segments before a gap in the numbers are obsolete only if the later segments continue the same log. If those start
+   * a new log, files were copied into the directory, and either log may be the newer.
    */
   #checkStrays(): void {
     const first = this.#heads[0]!;
@@ -99,8 +99,8 @@ export class LogReplay {
   *#scanLast(head: SegmentHead, stored: StoredState, watermark: Watermark | undefined): Steps<Replayed> {
     let durableBytes = watermark !== undefined && isOf(watermark, head) ? watermark.bytes : 0;
     let aboveWatermark: readonly Block[] = [];
-    // A running node may have grown the file since it was measured. Otherwise, a file shorter than its watermark was
-    // truncated.
+    // Read at least to the watermark, because a running node may have grown the file since it was listed. If the file
+    // really is shorter, the scan reports corruption.
     const range = { ...head, limit: Math.max(this.#bytesOf(head.number), durableBytes) };
     const end = yield* scanTorn(this.#disk, range, durableBytes, (block) => {
       replay(head, block, stored);

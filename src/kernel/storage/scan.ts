@@ -1,6 +1,6 @@
 /**
- * Reads the checksummed blocks of a data file in order, a piece at a time. It tells a write that a crash has torn,
- * which is normal at the end of the log, from the corruption of bytes that were durable.
+ * Reads the checksummed blocks of a data file in order, a piece at a time. It distinguishes a torn write, which is
+ * normal at the end of the log after a crash, from corruption of durable bytes.
  * @module
  */
 import {
@@ -19,12 +19,12 @@ import { Corruption, OtherKind, Unreadable } from "./errors.ts";
 import { call, catching, ignoringFailure, type Steps } from "./steps.ts";
 
 /**
- * How much is read to find one block. A full block of short entries is slightly over 64 KiB. A block longer than this
- * is read again by itself.
+ * The size of a read for one block. A full block of short entries is slightly over 64 KiB. A longer block needs a
+ * second read.
  */
 const PIECE_BYTES = 80 << 10;
 
-/** How much a scan reads and parses in one step, which bounds the pause. The block that a piece cuts is read twice. */
+/** How much a scan reads and parses in one step, which bounds the pause. A block across two reads is read twice. */
 export const SCAN_BYTES: number = 4 * PIECE_BYTES;
 
 /** A file whose blocks are read from `from` to `limit`. */
@@ -86,8 +86,8 @@ export function* scanWhole(disk: DiskReader, range: Range, take: (block: Block) 
 }
 
 /**
- * Visits every block up to a torn end, and returns the offset at which to truncate. A bad block below a watermark is
- * `Corruption`.
+ * Visits every block up to a torn write, and returns the offset at which to truncate. Throws `Corruption` if the bad
+ * block was durable, according to `durableBytes` or to the watermark (durable length) in a later block.
  */
 export function* scanTorn(
   disk: DiskReader,
@@ -100,7 +100,7 @@ export function* scanTorn(
     if (end === range.limit) return end;
     watermark = yield* highestWatermark(disk, { ...range, from: end }, watermark);
     if (watermark <= end) return end;
-    // A running node may have overwritten its padding meanwhile. If this read fails, the first one counts.
+    // Read again, because a running node may have written the block since. If this fails too, the block is corrupt.
     const block = yield* ignoringFailure(readBlock(disk, { ...range, from: end }));
     if (block === undefined)
       throw new Corruption(
@@ -141,7 +141,7 @@ export function* scanBlocks(
 }
 
 /**
- * The highest of `known` and the watermarks of the intact blocks in the range. It stops at the first one beyond
+ * The highest of `known` and the watermarks of the intact blocks in the range. Stops at the first watermark beyond
  * `range.from`, which already proves corruption.
  */
 function* highestWatermark(disk: DiskReader, range: Range, known: number): Steps<number> {
@@ -171,7 +171,7 @@ export function* findBlock(disk: DiskReader, range: Range): Steps<Block | undefi
   return undefined;
 }
 
-/** Where the zeros at the end of the range begin; its limit if it does not end in a zero. */
+/** Returns the offset at which the range's trailing zeros begin, or `range.limit` if there are none. */
 export function* findPadding(disk: DiskReader, range: Range): Steps<number> {
   for (let { limit } = range; limit > range.from; limit -= PIECE_BYTES) {
     const from = Math.max(range.from, limit - PIECE_BYTES);

@@ -1,6 +1,6 @@
 /**
  * Creates, seals and opens *segments*, the files of the log. A segment begins with a *checkpoint*, which sums up all
- * earlier segments so that they can be deleted. A full one ends with a *seal*, a record which proves that the next
+ * earlier segments so that they can be deleted. A full segment ends with a *seal*, a record which proves that the next
  * segment exists.
  * @module
  */
@@ -64,8 +64,8 @@ export function* makeSegment(
 }
 
 /**
- * Writes the seal that a crash prevented. Without a seal, the segment would pass for the last one if its successor were
- * lost. Bytes after the length in the successor's checkpoint are ignored, so repeating this is safe.
+ * Adds the seal if a crash left it out. Without the seal, the loss of the next segment would go unnoticed. Repeating
+ * this is safe, because bytes beyond the length in the next segment's checkpoint are ignored.
  */
 export function* sealSegment(
   disk: Disk,

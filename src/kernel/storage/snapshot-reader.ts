@@ -44,15 +44,15 @@ export function* readChunk(disk: DiskReader, { note, offsets }: StoredSnapshot, 
 }
 
 /**
- * The first pass over a snapshot, with which a start restores it. Chunks are short and each read of the disk opens the
- * file, so this pass reads ahead. Later ones do not, because learners at different chunks would multiply the reads.
+ * Reads ahead while a starting node restores its snapshot, because chunks are short and each read opens the file.
+ * Transfers to peers do not read ahead: peers at different chunks would keep replacing each other's cached chunks.
  */
 export class FirstPass {
   readonly #disk: DiskReader;
   readonly #stored: StoredSnapshot;
   readonly #defer: (callback: () => void) => void;
   #next = 0;
-  /** The checked chunks of the last read that have not been taken yet, by their index. */
+  /** The checked chunks of the last read that have not been returned yet, by index. */
   #ahead: Map<number, Uint8Array> = new Map();
 
   constructor(disk: DiskReader, stored: StoredSnapshot, defer: (callback: () => void) => void) {
@@ -73,7 +73,7 @@ export class FirstPass {
     return chunk ?? (yield* readChunk(this.#disk, this.#stored, index));
   }
 
-  /** Stops before a chunk that does not fit or is corrupt. `readChunk` deals with that one once it is wanted. */
+  /** Reads up to `SCAN_BYTES` of whole chunks. Stops before a corrupt chunk, which `readChunk` reports later. */
   *#readFrom(index: number): Steps<Map<number, Uint8Array>> {
     const { note, offsets } = this.#stored;
     const from = offsets[index]!;

@@ -15,8 +15,8 @@ import type { StoredSnapshot } from "./snapshot-reader.ts";
 import { call, ignoringFailure, run, type Steps } from "./steps.ts";
 
 /**
- * Frequent syncs keep each one short. A file system may flush this file's new bytes before it makes the log's growth
- * durable, so a long sync would stall the log.
+ * The snapshot is synced this often, to keep each sync short. A file system may flush this file's new bytes before it
+ * syncs the log, so a large backlog would stall commits.
  */
 export const SYNC_EVERY_BYTES: number = 1 << 20;
 
@@ -44,7 +44,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
   readonly #name: string;
   readonly #id: FileId;
   readonly #offsets: number[] = [];
-  /** Reused for each chunk, because one is written at a time. */
+  /** Reused for each chunk, because chunks are written one at a time. */
   #buffer = new Uint8Array(0);
   #file: DiskFile | undefined;
   #isMade = false;
@@ -74,8 +74,8 @@ export class SnapshotFileWriter implements SnapshotWriter {
   }
 
   /**
-   * Runs one write or commit at a time. An abort during one takes effect after it, unless the log's record is
-   * already being written.
+   * Runs one write or commit at a time. An abort takes effect when that operation ends, but is ignored once the commit
+   * has begun to record the snapshot in the log.
    */
   #run(steps: Steps, done: Done): void {
     if (this.#stage !== "writing" || this.#isBusy) {
@@ -158,7 +158,7 @@ export class SnapshotFileWriter implements SnapshotWriter {
     if (file !== undefined) yield (done) => file.close(done);
   }
 
-  /** A file left behind by an error here is removed at the next open. */
+  /** Deletes the unfinished file. If that fails, the next start deletes it. */
   #discard(done: () => void = () => {}): void {
     run(this.#remove(), () => {
       this.#options.ended();

@@ -23,7 +23,7 @@ interface Outcome {
   readonly value: unknown;
 }
 
-/** Resumes the steps from within each callback. What they throw goes to `done`; what `done` throws is not caught. */
+/** Runs the generator, and passes its result or exception to `done`. An exception from `done` is not caught. */
 export function run<T>(steps: Steps<T>, done: Callback<T>): void {
   const resume = (outcome: Outcome | undefined): void => {
     // Calls that complete at once are continued by this loop, so the stack does not grow.
@@ -41,7 +41,7 @@ export function run<T>(steps: Steps<T>, done: Callback<T>): void {
   resume({ error: undefined, value: undefined });
 }
 
-/** Returns the outcome if the call completes at once, and otherwise passes it to `later`. Only the first one counts. */
+/** Returns the outcome if the call completes at once, and otherwise passes it to `later`. Repeats are ignored. */
 function begin(operation: Call, later: (outcome: Outcome) => void): Outcome | undefined {
   let outcome: Outcome | undefined;
   let hasReturned = false;
@@ -59,7 +59,7 @@ function begin(operation: Call, later: (outcome: Outcome) => void): Outcome | un
   return outcome;
 }
 
-/** A thrown `undefined` must not pass for success. */
+/** A thrown `undefined` must not be mistaken for success. */
 function asFailure(thrown: unknown): Error {
   return (thrown ?? new Error(String(thrown))) as Error;
 }
@@ -68,7 +68,7 @@ export function* call<T>(operation: Call<T>): Steps<T> {
   return (yield operation) as T;
 }
 
-/** Returns an error of this one kind instead of throwing it. */
+/** Runs `steps`. An error of class `kind` is returned instead of thrown. */
 export function* catching<T, E>(kind: new (message: string) => E, steps: Steps<T>): Steps<T | E> {
   try {
     return yield* steps;
@@ -78,7 +78,7 @@ export function* catching<T, E>(kind: new (message: string) => E, steps: Steps<T
   }
 }
 
-/** Gives `undefined` after corruption or an I/O error. A bug is still thrown. */
+/** Returns `undefined` after corruption or an I/O error. A bug is still thrown. */
 export function* ignoringFailure<T>(steps: Steps<T>): Steps<T | undefined> {
   try {
     return yield* steps;
@@ -88,12 +88,12 @@ export function* ignoringFailure<T>(steps: Steps<T>): Steps<T | undefined> {
   }
 }
 
-/** For cleaning up after an error, which a second one must not hide. */
+/** Closes the files and ignores errors, so that cleaning up cannot hide an earlier error. */
 export function* closeQuietly(...files: readonly ({ close(done: Done): void } | undefined)[]): Steps {
   for (const file of files) if (file !== undefined) yield (done) => file.close(() => done(undefined));
 }
 
-/** For code that the simulator never runs. */
+/** Like `run`, but returns a promise. Only for code that the simulator never runs. */
 export function runAsync<T>(steps: Steps<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     run(steps, (error, value) => (error === undefined ? resolve(value as T) : reject(error)));
@@ -104,7 +104,7 @@ export function callAsync<T = void>(operation: Call<T>): Promise<T> {
   return runAsync(call(operation));
 }
 
-/** Makes a few calls in order, and stops at the first error. Appends to the log use it, to spare a generator each. */
+/** Makes a few calls in order, and stops at the first error. Cheaper than a generator, for the log's hot path. */
 export function inSequence(calls: readonly Call[], done: Done): void {
   const from = (index: number): void => {
     const next = calls[index];
@@ -114,7 +114,7 @@ export function inSequence(calls: readonly Call[], done: Done): void {
   from(0);
 }
 
-/** Runs `work`, and returns what it throws. `work` must not call any callback, whose errors would be caught too. */
+/** Runs `work`, and returns what it throws. `work` must not invoke callbacks, or their errors are caught too. */
 export function catchError(work: () => void): Error | undefined {
   try {
     work();

@@ -27,9 +27,7 @@ interface ClosedSegment {
   readonly neededThrough: number;
 }
 
-/**
- * Whether the node is a member of the newest view that it knows. If so, it has everything committed before that view.
- */
+/** True if the node is a member of its newest known view. If so, it has everything committed before that view. */
 export function isOfMember({ identity, view }: Metadata): boolean {
   return view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
 }
@@ -65,7 +63,7 @@ export class StoredState {
     return { previousBytes, facts: this.#facts, base: this.#shape.base, spans: this.#shape.spans, number };
   }
 
-  /** Whether all entries after the base have been seen. */
+  /** True if every entry after the base was in the replayed segments. */
   get isComplete(): boolean {
     return this.#floor === this.#shape.base.seqno;
   }
@@ -76,8 +74,8 @@ export class StoredState {
   }
 
   /**
-   * Whether the node has received state from its cluster, or is a member. Knowing a view is not enough, because any
-   * node may fetch one.
+   * Whether the node has received state from its cluster, or is a member. Knowing a view is not enough, because a
+   * non-member can learn the view too.
    */
   hasBegun(hasSnapshot: boolean): boolean {
     return hasSnapshot || this.#shape.end.seqno > 0 || isOfMember(this.#facts);
@@ -141,7 +139,7 @@ export class StoredState {
     return obsolete.map(({ number }) => number);
   }
 
-  /** Returns the index of its last entry. */
+  /** Stops tracking a closed segment, and returns the index of the segment's last entry. */
   forgetSegment(number: number): number {
     const neededThrough = this.#closed.find((one) => one.number === number)?.neededThrough ?? 0;
     this.#closed = this.#closed.filter((one) => one.number !== number);

@@ -4,8 +4,8 @@
  * looks intact from within.
  *
  * The file is overwritten in place after each sync of the log, and is not synced itself. So it is never ahead of the
- * durable log. It is exact after a kill, and may lag after a power loss. If it is unreadable, the watermarks in the
- * log's blocks apply, which cover all but the last batch.
+ * durable log. It is exact after a process crash, and may lag after a power loss. If it is unreadable, the watermarks
+ * in the log's blocks apply, which cover all but the last batch.
  * @module
  */
 
@@ -20,7 +20,7 @@ import { makeFile } from "./new-file.ts";
 import { type FoundBlock, readFirstBlock } from "./scan.ts";
 import { catching, type Steps } from "./steps.ts";
 
-/** Every sync of the log allocates a block, so they are pooled. */
+/** A block is written after every sync of the log, so the buffers come from a pool. */
 const pool = new BytePool();
 
 export interface Watermark {
@@ -62,8 +62,8 @@ export function* createWatermark(
 }
 
 /**
- * `undefined` if there is no readable watermark: older data has none, and the file may be torn or corrupt. Several
- * exist only if one was copied here; the last readable one then counts.
+ * Returns `undefined` if no watermark file is readable: it may be torn or corrupt, and old releases wrote none. There
+ * are several files only if one was copied here. The readable file with the highest number is then used.
  */
 export function* readWatermark(disk: DiskReader, { watermarks, bytesOf }: Inventory): Steps<Watermark | undefined> {
   for (const name of watermarks.map(watermarkName).reverse()) {
@@ -73,7 +73,7 @@ export function* readWatermark(disk: DiskReader, { watermarks, bytesOf }: Invent
   return undefined;
 }
 
-/** The block has a constant length. Its header's watermark field has the segment's durable length. */
+/** Encodes the watermark as a block of constant size. `bytes` goes into the block header's own watermark field. */
 function blockAround({ number, id, bytes }: Watermark, fileId: FileId): Uint8Array {
   const block = pool.take(BLOCK_HEAD_BYTES + 8 + ID_BYTES);
   putF64(block, BLOCK_HEAD_BYTES, number);

@@ -1,5 +1,5 @@
 /**
- * Words the errors for a data directory that cannot be used, and adds advice for each cause, such as a full disk.
+ * Builds the errors for a data directory that cannot be used, and adds advice for each cause, such as a full disk.
  * @module
  */
 
@@ -35,8 +35,8 @@ export function unusable(directory: string, cause: unknown): ViewstampError {
 }
 
 /**
- * Detects a directory that an interrupted forced recovery left without data, and says how to repair it. Starting empty
- * could bootstrap an empty cluster. The sign is that both the old and the new data lie beside the directory.
+ * Returns repair instructions if an interrupted `recover --force` left the directory without data, which shows in the
+ * old and the new data both lying next to it. The node must not start then, because it could create an empty cluster.
  */
 export function leftByRecovery(directory: string): string | undefined {
   const target = linkedFrom(directory);
@@ -61,7 +61,7 @@ function linkedFrom(path: string): string {
   }
 }
 
-/** Assumes true if the parent directory cannot be listed. */
+/** True if a recovery's new directory lies next to `target`, or if the parent directory cannot be listed. */
 function mayHaveNewBeside(target: string): boolean {
   return (
     unlessThrown(() => readdirSync(dirname(target)).some((name) => name.startsWith(newBeside(basename(target))))) ??
@@ -74,7 +74,7 @@ function isWithoutData(directory: string): boolean {
   return unlessThrown(() => areUntouched(readdirSync(directory))) ?? false;
 }
 
-/** A process that may not open a directory cannot have created anything in it, so it has nothing to sync there. */
+/** True for a permission error. A process that cannot open a directory has no entries of its own to sync there. */
 export function isForbidden(error: Error): boolean {
   return ["EACCES", "EPERM"].includes(codeIn(error));
 }

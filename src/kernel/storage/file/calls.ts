@@ -27,12 +27,12 @@ export function isOpenElsewhere(error: unknown): boolean {
 
 export type FsCallback<T> = (error: Error | null, value?: T) => void;
 
-/** Awaits a function of `node:fs`. Its own promises would not give plain descriptors. */
+/** Awaits a function of `node:fs`. `node:fs/promises` is avoided because it has no plain file descriptors. */
 export function fsCall<T = void>(operation: (done: FsCallback<T>) => void): Promise<T> {
   return new Promise((resolve, reject) => operation((error, value) => (error ? reject(error) : resolve(value as T))));
 }
 
-/** Calls `done` outside the promise, so that what it throws stays an uncaught exception. */
+/** Calls `done` outside the promise, so that an exception in `done` is not turned into a rejection. */
 export function callBack<T>(promise: Promise<T>, done: Callback<T>): void {
   promise.then(
     (value) => queueMicrotask(() => done(undefined, value)),
@@ -47,7 +47,7 @@ export function openFile(path: string, flags: number | "r+" | "wx"): Promise<num
   );
 }
 
-/** Closes the file when `work` has ended, and reports the first error of the two. */
+/** Closes the file when `work` has ended, and reports an error from closing only if `work` succeeded. */
 export async function closeAfter<T>(descriptor: number, work: Promise<T>): Promise<T> {
   const close = (): Promise<void> => fsCall((done) => fs.close(descriptor, done));
   await work.then(close, () => close().catch(() => {}));

@@ -9,7 +9,7 @@ import { resolve } from "node:path";
 import { invalidOption } from "../../protocol/option-checks.ts";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 
-/** Each pattern matches up to the end of the directory that must contain something already. */
+/** Likely mistakes in a path. A path is still accepted if the matched prefix is a directory that is not empty. */
 const MISTAKES: readonly (readonly [pattern: RegExp, cause: string])[] = [
   [/^(.*[\\/])?~([\\/].*)?$|^~.*|^.*[\\/]~[^\\/]*/s, '"~" is not expanded'],
   [/^.*\$[{(].*|^.*(\$[a-z_]|%[a-z_]\w{2,}%)[^\\/]*/is, "variables are not expanded"],
@@ -23,7 +23,7 @@ export function refuseDoomedPath(path: string, label: string = "data"): void {
     if (directory !== undefined && isNew(directory))
       throw invalidOption("data", `${label} is read as "${path}", because ${cause}: write the path out`);
   }
-  // Its standalone server changes into that folder, so a relative path leads there unnoticed.
+  // The standalone server of Next.js runs inside `.next`, so a relative path ends up there unnoticed.
   const absolute = resolve(path);
   if (/[\\/]\.next(?:[\\/]|$)/.test(absolute) && isNew(absolute))
     throw invalidOption(

@@ -36,6 +36,6 @@ function fullSync(): (descriptor: number) => void {
   };
 }
 
-/** To be called after each successful sync, which has handed the bytes to the drive. */
+/** Call after each successful sync. A sync alone may leave the bytes in the drive's volatile cache. */
 export const flushDriveCache: (descriptor: number) => void =
   process.platform === "darwin" && "bun" in process.versions ? fullSync() : () => {};

@@ -16,8 +16,8 @@ import { monotonicClock, queueMicrotask } from "./timers.ts";
 const SLOW_MS = 10;
 
 /**
- * After a slow call, the thread pool is used for this many times as long, so slow calls block the loop for about 1 % of
- * the time.
+ * After a slow call, the thread pool is used for this multiple of the call's duration. So slow calls block the event
+ * loop for about 1 % of the time.
  */
 const POOL_FACTOR = 100;
 const MAX_POOL_MS = 600_000;
@@ -36,13 +36,13 @@ export const onEventLoop: CallDisk = (blocking, _, done) => {
   }
 };
 
-/** Calls back after so many trips through the thread pool, none of which touches a disk. */
+/** Calls back after `trips` round trips through the thread pool, none of which touches a disk. */
 export function afterPoolTrips(trips: number, done: () => void): void {
   if (trips === 0) done();
   else pbkdf2("password", "salt", 1, 1, "sha256", () => afterPoolTrips(trips - 1, done));
 }
 
-/** Calls on the thread pool are timed too, so a disk that stays slow never blocks the loop again. */
+/** Blocks only while the disk is fast. Pooled calls are timed too, so a disk that stays slow stays on the pool. */
 export function inlineWhileFast(now: () => number = () => monotonicClock.now()): CallDisk {
   let inlineFrom = Number.NEGATIVE_INFINITY;
   const ended = (began: number): void => {

@@ -1,10 +1,10 @@
 /**
  * Locks a data directory with the operating system's file lock. Such a lock stays held while its process is paused, and
- * is released when the process dies. It is taken on an empty file, because users' scripts may lock the directory itself
+ * is released when the process dies. An empty file is locked, because users' scripts may lock the directory itself
  * (docs/internals/storage.md).
  *
- * A listening socket could not replace this lock: a refused connection may only mean that the listener runs on another
- * kernel. The forms for macOS and BSD, and locks on NFS, are not tested.
+ * A listening socket could not replace this lock: a refused connection may only mean that the listener is on another
+ * host or VM. The code for macOS and BSD, and locks on NFS, are not tested.
  * @module
  */
 
@@ -21,15 +21,15 @@ import { createSmallFile } from "./user.ts";
 
 export interface KernelLock {
   /**
-   * Names the set of processes that this lock excludes: those with the same scope. `undefined` if that cannot be told,
-   * or if nothing is held.
+   * Identifies the host and the locked file. Two processes with the same scope certainly exclude each other.
+   * `undefined` if the lock is not known to be reliable, or if no lock is held.
    */
   readonly scope: string | undefined;
   /** Must be called once, when the holder can no longer answer or write. */
   release(): void;
 }
 
-/** The function that releases the lock. */
+/** The function that releases the lock, or "busy" if another process holds it. */
 type Outcome = (() => void) | "busy";
 
 interface DenoFiles {
@@ -49,12 +49,12 @@ const WINDOWS_EXLOCK = 0x1000_0000;
 const WINDOWS_TEMPORARY = 0x40;
 
 /**
- * The types of `statfs` whose locks Linux keeps by itself: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs.
- * Others, such as the shared folders of a virtual machine, have granted one lock twice.
+ * The `statfs` types with reliable locks on Linux: ext4, XFS, Btrfs, ZFS, F2FS, bcachefs, tmpfs and overlayfs. Others,
+ * such as a virtual machine's shared folders, have been seen to grant one lock to two processes.
  */
 const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0x2fc12fc1, 0xf2f52010, 0xca451a4e, 0x1021994, 0x794c7630];
 
-/** As opposed to a missing program, file or permission. Deno gives the numbers of EBADF, ENOLCK, ENOSYS and ENOTSUP. */
+/** Matches errors of a file system without locks. Deno reports EBADF, ENOLCK, ENOSYS and ENOTSUP by number. */
 const REFUSED_BY_FILE_SYSTEM = /flock failed|ENOLCK|NOTSUP|os error (9|37|38|95)\b/;
 
 let hasWarned = false;
@@ -65,17 +65,17 @@ export function borrowKernelLock(directory: string, scope: string | undefined): 
   borrowed.set(directory, { ...NONE, scope });
 }
 
-/** Without the file, the lease decides alone. So a failure is left to the lease to report. */
+/** Creates the file to lock. Errors are ignored: the lease (`lease.ts`) works without it, and reports disk errors. */
 export function createMutex(directory: string): void {
   if (process.platform !== "win32") catchError(() => createSmallFile(join(directory, MUTEX_NAME)));
 }
 
-/** Never waits, and leaves the directory as it is. Where there is no such lock, it succeeds without a scope. */
+/** Tries to lock without waiting or creating files there. If locks are unsupported, it succeeds without a scope. */
 export function tryKernelLock(directory: string): KernelLock | "busy" {
   try {
     return borrowed.get(directory) ?? acquire(directory);
   } catch (error) {
-    // A sandbox or a file system may refuse any of the calls. The lease then decides alone.
+    // A sandbox or a file system may refuse any of the calls. Only the lease then protects the directory.
     if (REFUSED_BY_FILE_SYSTEM.test(`${error}`) && !hasWarned) {
       hasWarned = true;
       const text = `the file system of ${directory} refuses a lock (${(error as Error).message.trim()})`;
@@ -88,25 +88,23 @@ export function tryKernelLock(directory: string): KernelLock | "busy" {
 function acquire(directory: string): KernelLock | "busy" {
   const [kernel, identity] = [ownKernel(), identityOf(directory)];
   if (identity === undefined) return NONE;
-  // On Windows, nothing else could copy a directory with a locked file.
+  // On Windows a locked file would make the directory impossible to copy, so lock a file in the temp folder.
   const standIn = process.platform === "win32" ? join(tmpdir(), `viewstamp-${identity.replace(":", "-")}`) : undefined;
   const path = standIn ?? join(directory, MUTEX_NAME);
-  // A holder keeps its inode in use, so a file that replaces a deleted one has another scope.
+  // A locked inode cannot be reused, so if the file is deleted and recreated, the scope changes.
   const scopeNow = (): string => `${kernel} ${standIn ?? `${identity} ${identityOf(path)}`}`;
   const scope = scopeNow();
   const release = lock(path);
-  // A tool that links equal files may have given another directory the same one.
+  // A deduplication tool may have hard-linked this file to that of another directory, so "busy" proves nothing.
   if (release === "busy") return standIn === undefined && statSync(path).nlink > 1 ? NONE : release;
-  // Bun leaves a worker's descriptors open when it ends, so the lock would outlive its holder.
+  // Bun does not close a worker's descriptors when the worker ends, so the lock would outlive its holder.
   if (isMainThread || !("bun" in process.versions))
     return { scope: kernel && isReliable(path) && scope === scopeNow() ? scope : undefined, release };
   release();
   return NONE;
 }
 
-/**
- * Whether the lock that is held on `path` excludes others. A runtime may ignore a flag, and a mount may grant anything.
- */
+/** True if the lock held on `path` really excludes others. Some runtimes and mounts grant every request. */
 function isReliable(path: string): boolean {
   try {
     if (process.platform === "linux" && !LOCAL_FILE_SYSTEMS.includes(statfsSync(path).type >>> 0)) return false;
@@ -136,7 +134,7 @@ function lock(path: string): Outcome {
   );
 }
 
-/** NFSv4 locks a file exclusively only if it is open for writing. Others also let a mere reader lock it. */
+/** NFSv4 locks a file exclusively only if it is open for writing. Elsewhere, read access is enough. */
 function openedForLock<File>(open: (write: boolean) => File): File {
   try {
     return open(true);
@@ -155,14 +153,14 @@ function keptIfLocked(tryLock: () => boolean, close: () => void): Outcome {
   }
 }
 
-/** The lock belongs to the open file, so it stays with this process when the program has exited. */
+/** Runs the program `flock`. The lock belongs to the open file, so this process keeps it after the program exits. */
 function flock(descriptor: number): boolean {
   const { status, stderr, error } = spawnSync("flock", ["-xn", "0"], {
     stdio: [descriptor, "ignore", "pipe"],
     // npm puts the programs of packages first in PATH, and a service may have no PATH.
     env: { PATH: ["/usr/bin:/bin", process.env["PATH"]].filter(Boolean).join(":") },
   });
-  // BusyBox exits with 1 after any failure, but is silent only about a lock that is held.
+  // BusyBox exits with 1 after any failure, but prints nothing only if another process holds the lock.
   if (status === 0 || (status === 1 && stderr.length === 0)) return status === 0;
   throw error ?? new Error(`flock failed: ${stderr}`);
 }

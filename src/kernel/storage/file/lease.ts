@@ -3,8 +3,8 @@
  * processes which cannot see the owner know that it is alive. An owner that has missed renewals, because it was paused,
  * checks that it still holds the lock before it writes or answers.
  *
- * The owner first rewrites its file and then checks for a higher lock. A process that takes over first creates the
- * higher lock and then checks whether the file was rewritten. So in a race, at least one sees the other.
+ * The owner first rewrites its file and then checks for a lock file with a higher number. A process that takes over
+ * first creates such a file and then checks whether the file was rewritten. So at least one process sees the other.
  * @module
  */
 
@@ -25,7 +25,7 @@ export interface LockTimes {
   readonly beatMs: number;
   /** After this long without a renewal, the owner must renew before it writes or answers. */
   readonly trustMs: number;
-  /** A lock whose owner is not visible is stale if it does not change for this long. It must exceed `trustMs`. */
+  /** If the owner's process cannot be seen, its lock is stale after this long unchanged. Must exceed `trustMs`. */
   readonly watchMs: number;
 }
 
@@ -37,12 +37,12 @@ export function lockText(owner: Owner, id: string, beat: number): string {
 }
 
 const IN_PLACE = { flag: "r+" };
-/** The round trips with which the thread pool's speed is tested: twice as many as a renewal makes. */
+/** The number of round trips that test the thread pool's speed: twice as many as a renewal makes. */
 const PROBE_TRIPS = 16;
 
 interface Renewal {
   readonly waiting: Done[];
-  /** What delays it, once it is late. `queue`: the application fills the thread pool or the event loop. */
+  /** The cause, once the renewal is late. `queue` means that the thread pool or the event loop is busy. */
   delay?: "queue" | "disk";
 }
 
@@ -57,7 +57,7 @@ export class Lease {
   #beat = 0;
   #isEnding = false;
   /**
-   * When the last successful renewal began. Both clocks are needed, because the monotonic one stops while the machine
+   * When the last successful renewal began. Both clocks are needed, because the monotonic clock stops while the host
    * sleeps.
    */
   #trusted: Moment;
@@ -100,7 +100,7 @@ export class Lease {
   mayAnswer(resume: () => void): boolean {
     if (this.#lost !== undefined || this.#isEnding) return false;
     if (this.#isTrusted()) return true;
-    // If this renewal fails, the timer makes the next.
+    // If this renewal fails, the timer starts the next renewal.
     if (this.#onRenewal === undefined) this.#renew();
     this.#onRenewal = resume;
     return false;
@@ -135,8 +135,8 @@ export class Lease {
   }
 
   /**
-   * A late renewal is overtaken by one on the event loop, unless the disk hangs, which would stop the application too.
-   * The disk is to blame if calls that need no disk pass through the pool meanwhile.
+   * Renews the lock. If the last renewal is still in the thread pool, it is repeated on the event loop, unless the disk
+   * hangs, which would block the application. The disk is blamed if diskless calls get through the pool meanwhile.
    */
   #onBeat(): void {
     const renewal = this.#renewing;
@@ -173,7 +173,7 @@ export class Lease {
     });
   }
 
-  /** During a longer renewal, another process may have taken and released the lock. */
+  /** True if a renewal was fast enough to count. During a slow one, another process may have held the lock. */
   #isPrompt(began: Moment): boolean {
     return isWithin(this.#times.watchMs / 2, began);
   }

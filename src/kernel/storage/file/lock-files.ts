@@ -1,7 +1,6 @@
 /**
  * Lists and reads the files that say which process owns a data directory. The owner regularly rewrites `lock-N`, and
- * writes `owner-N` once. If only the second exists, the lock file was deleted by mistake, and the lock was not
- * released.
+ * writes `owner-N` once. If only `owner-N` exists, the lock file was deleted by mistake, and the lock was not released.
  * @module
  */
 import { lstatSync, readdirSync, readFileSync, statSync, unlinkSync } from "node:fs";
@@ -26,7 +25,7 @@ export function isLockAbove(number: number, name: string): boolean {
   return Number(NAME.exec(name)?.[2]) > number;
 }
 
-/** In ascending order. */
+/** Returns the lock and owner files, in ascending order of their numbers. */
 export function locksIn(directory: string): LockFile[] {
   return readdirSync(directory)
     .flatMap((name) => {
@@ -46,7 +45,7 @@ export function isAmong(files: readonly LockFile[], { path, text }: LockFile): b
 function read(path: string): string | undefined {
   checkKind(path);
   try {
-    // An empty file may still belong to root, if that was killed while it created the file.
+    // Do not open an empty file: it may still belong to root, if a root process was killed while creating it.
     return statSync(path).size === 0 ? "" : readFileSync(path, "utf8");
   } catch (error) {
     if (isGone(error)) return undefined;
@@ -54,7 +53,7 @@ function read(path: string): string | undefined {
   }
 }
 
-/** Opening a named pipe would block, and a dangling link cannot be overwritten. */
+/** Throws unless `path` is a regular file or absent. A named pipe would block, and a dangling link is unwritable. */
 function checkKind(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found?.isFile() === true) return;

@@ -8,9 +8,9 @@
  * process has done so. So two processes that find the same dead owner cannot both win.
  *
  * An owner may write after it has been replaced, if it pauses between the check of its lease and the write. So a
- * successor that has not seen it end starts a new segment, replaces the watermark file, and removes the old owner's
- * temporary files. That assumes that no owner pauses inside the removal of an unfinished snapshot for as long as two
- * successors take to reuse its name.
+ * successor that cannot prove the old owner dead *seizes* the directory: it starts a new log segment, replaces the
+ * watermark file, and removes the old owner's temporary files. One assumption remains: an owner that is deleting an
+ * unfinished snapshot does not pause until two later owners have come and reused that file's name.
  * @module
  */
 
@@ -33,19 +33,17 @@ import { createSmallFile } from "./user.ts";
 const ATTEMPTS = 100;
 const POLLS_PER_WATCH = 12;
 const FIRST_POLL_MS = 5;
-/** The pause after a try of the kernel's lock grows to this many times what the try took. */
+/** The wait between attempts at the OS lock grows to this multiple of an attempt's duration. */
 const MAX_PAUSE_FACTOR = 32;
-/**
- * The most files of earlier owners that are retained. A process that is killed during each start would pile them up.
- */
+/** The most `owner-N` files of earlier owners to keep. A process that is killed in every start would pile them up. */
 const MAX_SEIZED_OWNERS = 16;
 
 /** A lock that is held. */
 export interface DirectoryLock {
-  /** The previous owner was not seen to end, so its pending writes may still reach the directory. */
+  /** True if the previous owner is not known to have exited, so its pending writes may still reach the directory. */
   readonly isSeized: boolean;
   readonly number: number;
-  /** The log has a new segment, which no previous owner can reach. Until then the next owner must seize it too. */
+  /** Call once the log is in a new segment, which no earlier owner has open. Until then, the next owner seizes too. */
   leftSeizedSegment(): void;
   /** See `Storage.mayAnswer`. */
   mayAnswer(resume: () => void): boolean;
@@ -56,7 +54,7 @@ export interface DirectoryLock {
   release(done: Done): void;
 }
 
-/** What tells one lock from all others. Only users that may read the lock file know its `id`. */
+/** Identifies a lock. Only users that may read the lock file know its `id`. */
 export interface LockName {
   readonly number: number;
   readonly id: string;
@@ -71,7 +69,7 @@ export interface CurrentLock extends LockName {
 const held = new Map<string, LockName>();
 /** The ids of locks that this process has released but failed to remove. */
 const givenBack = new Set<string>();
-/** For each directory, the lock file by which this thread has just been refused, and its last sign of life. */
+/** For each directory, the lock file that last made this thread's attempt fail, and when it was last renewed. */
 const lastSeen = new Map<string, LockFile & { readonly livedAt: number }>();
 
 /** Locks an existing directory, or fails with `DataInUse`. */
@@ -91,12 +89,12 @@ export async function lockDirectory(
   });
 }
 
-/** Takes the kernel's lock in order to own the directory, or fails with `DataInUse`. */
+/** Takes only the OS lock on the directory, or fails with `DataInUse`. */
 export function claimDirectory(directory: string): Promise<KernelLock> {
   return claiming(directory, LOCK_TIMES, async (kernel) => kernel);
 }
 
-/** The kernel's lock stays held unless `use` fails. */
+/** Takes the OS lock and calls `use`. The lock stays held unless `use` fails. */
 async function claiming<T>(directory: string, times: LockTimes, use: (kernel: KernelLock) => Promise<T>): Promise<T> {
   for (let retries = 0; ; retries++) {
     const seen = lastSeen.get(directory);
@@ -114,13 +112,13 @@ async function claiming<T>(directory: string, times: LockTimes, use: (kernel: Ke
   }
 }
 
-/** Files that vanished between two attempts may have been deleted. An `owner-N` in their place is waited out. */
+/** A lock file that vanished since the last attempt may have been deleted by hand. A new `owner-N` forces a wait. */
 function recallIfVanished(directory: string, seen: LockFile, kernel: KernelLock): void {
   lastSeen.delete(directory);
   const { pid, home, kernel: scope } = ownerIn(seen.text);
   if ((scope !== undefined && scope === kernel.scope) || locksIn(directory).some(({ number }) => number >= seen.number))
     return;
-  // Without a start time the process can be proved dead, but not alive. It may have closed the directory and live on.
+  // Omit the start time, so that the owner never counts as alive: it may have closed the directory and kept running.
   const error = catchError(() =>
     createSmallFile(join(directory, `owner-${seen.number}`), () => JSON.stringify({ pid, home })),
   );
@@ -136,8 +134,8 @@ function refusedBy(directory: string, file: LockFile | undefined, livedAt: numbe
 }
 
 /**
- * A holder that shows no sign of life is given some time, because it may be dying, or only looking. A try may fork,
- * which blocks a large process for long. So none is made while an owner renews on time, and slow ones are spaced out.
+ * Waits up to `watchMs` for the OS lock, unless its holder is seen to be alive: it may be exiting, or only checking. An
+ * attempt may fork, which is slow in a large process, so attempts back off, and are skipped while the owner renews.
  */
 async function awaitKernelLock(directory: string, { watchMs }: LockTimes): Promise<KernelLock> {
   const seen = lastSeen.get(directory);
@@ -163,11 +161,11 @@ async function awaitKernelLock(directory: string, { watchMs }: LockTimes): Promi
   throw refusedBy(directory, holder);
 }
 
-/** Describes the lock's holder for a message, or gives `undefined` if there is none. Changes nothing. */
+/** Describes the lock's holder for a message, or returns `undefined` if there is none. Changes nothing. */
 export async function holderOf(directory: string, times: LockTimes = LOCK_TIMES): Promise<string | undefined> {
   try {
     const kernel = await awaitKernelLock(directory, times);
-    // `judge` has read the files when it returns, and its watch must not keep a node from starting.
+    // `judge` reads the files synchronously. Release the OS lock before its wait, which must not block a node's start.
     const watch = judge({ directory, kernel, times });
     kernel.release();
     await watch;
@@ -196,10 +194,10 @@ export function currentLock(directory: string): CurrentLock | undefined {
   return { number: lock.number, id: owner.id, owner, verdict };
 }
 
-/** Frees the directory of a thread that has ended. Its lock names this process, and would count as held. */
+/** Removes the lock files of a thread that has ended. They name this process, so they would look alive. */
 export function removeLocksOfThread(directory: string, thread: number): void {
   const { pid, home } = thisProcess();
-  // Without a scope, the same ids may be those of another container's owner.
+  // Without a known pid namespace, an owner in another container could have the same pid and thread id.
   if (home === undefined) return;
   try {
     for (const { path, text } of locksIn(directory)) {
@@ -221,7 +219,7 @@ interface Contender {
 /** Lock files whose owners can no longer answer. */
 interface Stale {
   readonly files: readonly LockFile[];
-  /** Those whose owners were not seen to end, including any that have vanished. */
+  /** The files whose owners are not known to have exited, including files that have vanished since. */
   readonly doubtful: readonly LockFile[];
 }
 
@@ -249,14 +247,14 @@ function take(
   // The lease counts from before its file exists, because this process may be paused at any line.
   const began = clocks();
   const real = realpathSync(directory);
-  // A name is never reused, even if no lock is left, because a paused former owner may be about to write to its own.
+  // Never reuse a number, even if no lock is left: a paused former owner may be about to write to its old file.
   const number = Math.max((files.at(-1)?.number ?? 0) + 1, wallClock.now());
   const [path, ownerPath] = [join(directory, `lock-${number}`), join(directory, `owner-${number}`)];
   const id = crypto.randomUUID();
   const self = { ...thisProcess(), kernel: kernel.scope };
   const ownerAt = (file: string): Owner => ({ ...self, place: placeOf(file) });
   const seizedOwners = doubtful.filter(({ kind }) => kind === "owner").slice(-MAX_SEIZED_OWNERS);
-  // The kernel's lock shortens the wait, but the log's integrity does not rest on it.
+  // This ignores the OS lock, which may shorten the wait but is not trusted with the log's integrity.
   const isSeized = doubtful.length > 0 || files.some((file) => verdictIn(file) !== "dead");
   const made: string[] = [];
   const isUnchanged = (): boolean => {
@@ -286,7 +284,7 @@ function take(
     isSeized,
     number,
     leftSeizedSegment() {
-      // A file that stays only makes the next owner wait.
+      // Errors are harmless: a leftover file only makes the next owner wait.
       for (const old of seizedOwners) catchError(() => remove(old.path));
     },
     mayAnswer: (resume) => lease.mayAnswer(resume),
@@ -297,7 +295,7 @@ function take(
         held.delete(real);
         giveBack(ownerPath, id);
         kernel.release();
-        // A lost lock may have been moved with its directory, and come back.
+        // The lock file may still exist, or reappear if its directory was moved away and back.
         if (error !== undefined || lease.isLost) givenBack.add(id);
         done(error);
       }),
@@ -312,7 +310,7 @@ function giveBack(path: string, id: string): void {
   }
 }
 
-/** `kernel` must have been held when the file was read. */
+/** Judges whether the file's owner is alive. Pass `kernel` only if that lock was held while the file was read. */
 function verdictIn({ path, text }: LockFile, kernel?: KernelLock): Verdict {
   return isGivenBack(text) ? "dead" : verdictOn(path, ownerIn(text), kernel?.scope);
 }

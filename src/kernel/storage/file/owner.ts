@@ -1,8 +1,8 @@
 /**
- * Identifies the process that holds a directory lock, also across containers and machines that share the directory.
+ * Identifies the process that holds a directory lock, also across containers and hosts that share the directory.
  *
  * A process id is not enough: in most containers the only process has id 1. So an owner also records its pid namespace.
- * Whether an owner in another namespace is alive shows only in the kernel's lock, or in its renewals.
+ * Only its OS file lock or the renewals of its lock file show whether an owner in another namespace is alive.
  * @module
  */
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
@@ -18,8 +18,8 @@ export interface Owner {
   /** The process's start time as the kernel reports it. It distinguishes a later process with the same id. */
   readonly began: string | undefined;
   /**
-   * The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. Lock files store this
-   * key.
+   * The scope of `pid`: the kernel's boot id and pid namespace on Linux, otherwise the host name. Lock files store the
+   * field under this name, so it cannot be renamed.
    */
   readonly home: string | undefined;
   /** Differs for each start of a program that is restarted within one process. */
@@ -30,9 +30,9 @@ export interface Owner {
   readonly task?: number | undefined;
   /** Processes with the same value reach each other's local sockets outside the directory. */
   readonly sockets?: string;
-  /** The scope of the kernel's lock that the owner holds for as long as it answers or writes. */
+  /** The `KernelLock.scope` of the OS lock that the owner holds for as long as it answers or writes. */
   readonly kernel?: string | undefined;
-  /** What the owner wrote this record into. A copy keeps the record, but is another file in another directory. */
+  /** Identifies the file to which the owner wrote this record, so that a copy of the directory can be recognized. */
   readonly place?: Place | undefined;
   /** Present if the process is `viewstamp serve`, which has no local socket. */
   readonly command?: "serve" | undefined;
@@ -51,7 +51,7 @@ export type Verdict = "alive" | "dead" | "unknown";
 
 let ownCommand: Owner["command"];
 
-/** Marks the records that this process writes from now on. */
+/** Sets `command` in the owner records that this process writes from now on. */
 export function declareCommand(command: Owner["command"]): void {
   ownCommand = command;
 }
@@ -79,12 +79,12 @@ export function identityOf(path: string): string | undefined {
 }
 
 /**
- * Whether the file at `path` is the one that its owner wrote. A FUSE or network mount may show the same file under
- * other numbers, so only a second directory on the original's own device is certainly a copy.
+ * Tells whether `path` is the file that its owner wrote, or a copy. A FUSE or network mount may show the same file with
+ * other device and inode numbers, so only a different directory on the same device is certainly a copy.
  */
 export function originOf(path: string, { place, home }: Partial<Owner>): "original" | "copy" | "unknown" {
   const here = placeOf(path);
-  // Releases before 0.5.0 record no place. A copy of hard links shares the original's log.
+  // Releases before 0.5.0 record no place. A hard-linked copy shares the log, so it counts as the original.
   if (!place || here === undefined || place.file === here.file || place.directory === here.directory) return "original";
   const [theirs, ours] = [place, here].map(({ directory }) => `${directory}`.split(":")[0]);
   return isOwnScope(home) && theirs === ours && identityOf(place.path) === place.directory ? "copy" : "unknown";
@@ -96,13 +96,13 @@ export function isProcessGone({ pid, began, home }: Partial<Owner>): boolean {
   return !exists(pid) || isZombie(pid) || (began !== undefined && began !== (startTimeOf(pid) ?? began));
 }
 
-/** Judges the owner that the file at `path` names. `heldScope` is that of a kernel's lock that its reader held. */
+/** Tells whether the file's owner is alive. `heldScope` is the scope of an OS lock held while the file was read. */
 export function verdictOn(path: string, owner: Partial<Owner>, heldScope?: string): Verdict {
   const origin = originOf(path, owner);
   if (origin === "copy") return "dead";
   const verdict = verdictOnProcess(owner);
   if (verdict === "unknown" && heldScope !== undefined && heldScope === owner.kernel) return "dead";
-  // The owner renews its own file, and not a copy.
+  // The file may be a copy, so a live process proves nothing. Only renewals show that it owns this directory.
   return origin === "unknown" && verdict === "alive" ? "unknown" : verdict;
 }
 
@@ -116,11 +116,11 @@ function verdictOnProcess(owner: Partial<Owner>): Verdict {
   const isOwn = pid === process.pid;
   if (tasks === undefined) return isOwn && run !== performance.timeOrigin ? "unknown" : "alive";
   if (tasks.includes(`${task}`)) return "alive";
-  // Another process may be in the middle of dying, with a write left in its thread pool.
+  // The owner's thread is gone. If its process is another one, that may still be exiting, with a write pending.
   return isOwn ? "dead" : "unknown";
 }
 
-/** `undefined` also if `/proc` belongs to another pid namespace. */
+/** Returns this thread's Linux id; `undefined` if `/proc` is missing or belongs to another pid namespace. */
 function ownTask(): number | undefined {
   const [pid, , task] = unlessThrown(() => readlinkSync("/proc/thread-self").split("/").map(Number)) ?? [];
   return pid === process.pid ? task : undefined;
@@ -132,13 +132,13 @@ export function nameOf({ pid, home }: Partial<Owner>): string {
   return home === undefined || isOwnScope(home) ? `process ${pid}` : `process ${pid} of another container or machine`;
 }
 
-/** A file that is still being written gives an empty owner. */
+/** Parses a lock file. Returns `{}` if the file is incomplete. */
 export function ownerIn(text: string): Partial<Owner> & { readonly id?: unknown } {
   const owner: unknown = unlessThrown(() => JSON.parse(text));
   return typeof owner === "object" && owner !== null ? owner : {};
 }
 
-/** Linux's abstract sockets belong to a network namespace. */
+/** Returns the value of `Owner.sockets`. On Linux, abstract sockets belong to a network namespace. */
 export function ownSocketScope(): string {
   if (process.platform !== "linux") return process.platform;
   return `${unlessThrown(() => readlinkSync("/proc/self/ns/net")) ?? unlessThrown(hostname)}`;
@@ -150,7 +150,7 @@ function isOwnScope(home: string | undefined): boolean {
   return home !== undefined && home === ownPidScope();
 }
 
-/** Containers can share a host name, so on Linux nothing stands in for a pid namespace that cannot be read. */
+/** On Linux, returns `undefined` if the pid namespace is unreadable. Containers can share a host name. */
 function ownPidScope(): string | undefined {
   const onLinux = (kernel: string | undefined): string | undefined =>
     kernel && unlessThrown(() => `${kernel} ${readlinkSync("/proc/self/ns/pid")}`);
@@ -167,7 +167,7 @@ export function ownKernel(): string | undefined {
   );
 }
 
-/** A process that may not be signalled still exists. */
+/** True if the process exists, even if this process may not signal it. */
 function exists(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -177,7 +177,7 @@ function exists(pid: number): boolean {
   }
 }
 
-/** All its threads have ended, but no parent has reaped it. In a container that may never happen. */
+/** True if all threads of the process have ended, but no parent has reaped it. In a container, none may ever do so. */
 function isZombie(pid: number): boolean {
   const fields = statOf(pid);
   return (fields?.[0] === "Z" || fields?.[0] === "X") && Number(fields[17]) <= 1;
@@ -188,7 +188,7 @@ function startTimeOf(pid: number): string | undefined {
   return statOf(pid)?.[19];
 }
 
-/** The fields from the third on. The second is the command name, which may contain spaces and parentheses. */
+/** Returns the fields of `/proc/PID/stat` after the command name, which may contain spaces and parentheses. */
 function statOf(pid: number): readonly string[] | undefined {
   return unlessThrown(() => {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");

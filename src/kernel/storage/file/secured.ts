@@ -1,6 +1,6 @@
 /**
- * Reads and writes the file `secured`, which records that a data directory's node had a secret. A later start without
- * one is then refused, so that a forgotten setting cannot open the node to everyone.
+ * Reads and writes the file `secured`, which records that a data directory's node had a secret. A later start without a
+ * secret is then refused, so that a forgotten setting cannot open the node to everyone.
  * @module
  */
 import { lstatSync, readFileSync, renameSync, rmSync } from "node:fs";
@@ -14,18 +14,18 @@ const NAME = "secured";
 
 /** How a node's port is protected. */
 export interface Guard {
-  /** Hashes of the secrets, by which the processes that share a directory compare theirs. */
+  /** Hashes of the secrets, so that processes which share a directory can check that their secrets agree. */
   readonly secrets: readonly string[];
   readonly allowAnonymous: boolean;
 }
 
-/** The record of one directory, for code that must not import the file system. */
+/** Access to one directory's `secured` file, for code that must not import the file system. */
 export interface GuardRecord {
   read(): Guard | undefined;
   write(guard: Guard | undefined): void;
 }
 
-/** Requires the directory's lock. The file is not synced: a torn one counts as secured, and each start renews it. */
+/** The caller must hold the directory's lock. No sync: a torn file counts as secured, and the next start fixes it. */
 export function recordGuard(directory: string, guard: Guard | undefined): void {
   const text = JSON.stringify(guard);
   if (text === JSON.stringify(recordedGuard(directory))) return;
@@ -46,7 +46,7 @@ export function recordedGuard(directory: string): Guard | undefined {
     const { secrets, allowAnonymous } = JSON.parse(readFileSync(path, "utf8"));
     return { secrets: [...secrets], allowAnonymous: allowAnonymous === true };
   } catch (error) {
-    // If the directory itself cannot be read, the storage says why.
+    // An unreadable file counts as secured. If the whole directory is unreadable, opening the storage reports that.
     return isGone(error) || !unlessThrown(() => lstatSync(path)) ? undefined : { secrets: [], allowAnonymous: false };
   }
 }

@@ -20,7 +20,7 @@ import process from "node:process";
 import { unlessThrown } from "../../util/unless-thrown.ts";
 import { FILE_MODE } from "./calls.ts";
 
-/** The directory's owner. If that is root, as is usual for a mounted volume, it is the owner of the log instead. */
+/** Returns the directory's owner. If that is root, as is usual for a mounted volume, returns the log's owner. */
 export function userOf(directory: string): { readonly uid: number; readonly gid: number } {
   const own = statSync(directory);
   if (own.uid !== 0) return own;
@@ -28,7 +28,7 @@ export function userOf(directory: string): { readonly uid: number; readonly gid:
   return log === undefined ? own : lstatSync(join(directory, log));
 }
 
-/** `file` is the descriptor of a new file, or the path of a socket. Links are not followed. */
+/** Gives a root-owned file to `userOf(directory)`, without following links. `file` is a descriptor or a path. */
 export function giveToUser(directory: string, file: number | string): void {
   try {
     if (process.platform === "win32" || (typeof file === "number" ? fstatSync(file) : lstatSync(file)).uid !== 0)
@@ -54,7 +54,7 @@ export function giveNewDirectories(directory: string, first: string | undefined)
   }
 }
 
-/** Fails if the file exists. `text` is called once it does. The file has its user before it has any content. */
+/** Creates the file and sets its owner, and only then calls `text` for the content. Fails if the file exists. */
 export function createSmallFile(path: string, text: () => string = () => ""): void {
   const descriptor = openSync(path, "wx", FILE_MODE);
   try {
