@@ -5,10 +5,10 @@
  */
 import { APP_SUBJECT } from "./credentials.ts";
 
-/** Long enough for clocks that differ by minutes. The client renews it. */
+/** Long enough to tolerate minutes of clock skew. The client renews the credential. */
 const LIFETIME_SECONDS = 3600;
 
-/** One for each secret, in their order. */
+/** Returns one credential for each secret, in the same order. */
 export function appCredentials(secrets: readonly string[], wallNow: number): Promise<string[]> {
   return Promise.all(secrets.map((secret) => appCredential(secret, wallNow)));
 }

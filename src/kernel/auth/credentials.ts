@@ -20,8 +20,8 @@ export const APP_SUBJECT = "~app";
 export const NODE_SUBJECT = "~node";
 
 /**
- * The subject for which a caller's calls run. A user who has the name of one of our own credentials keeps it, or a
- * machine would take that user for the application.
+ * Returns the subject that a caller's calls run as; `undefined` means the application itself. The reserved names count
+ * only with `admin`. Otherwise a user named "~app" would be mistaken for the application.
  */
 export function subjectOf(principal: Principal | undefined): string | undefined {
   if (principal === undefined) return undefined;
@@ -30,7 +30,7 @@ export function subjectOf(principal: Principal | undefined): string | undefined 
   return subject === NODE_SUBJECT && rights.includes("admin") ? UNKNOWN_SUBJECT : subject;
 }
 
-/** Who makes a call that does not pass `subject`. Without a credential, a caller that a node admits has every right. */
+/** The identity for calls that do not pass `subject`. A caller admitted without a credential has every right. */
 export function identityOf(principal: Principal | undefined): CallerIdentity {
   const subject = subjectOf(principal);
   return { subject, isServer: subject !== UNKNOWN_SUBJECT && (principal?.rights.includes("admin") ?? true) };
@@ -51,5 +51,5 @@ export function expiredText({ subject, expiresAt }: Principal, wallNow: number):
   return `the credential of ${quoted(subject)} expired at ${date}: issue a new one${RENEWAL_ADVICE}`;
 }
 
-/** The end of `expiredText`, which is of use only to a program. */
+/** The end of the text from `expiredText`. It is advice for programmers, so the dashboard strips it. */
 export const RENEWAL_ADVICE = ", or pass a function as the credential option so that the client renews it";

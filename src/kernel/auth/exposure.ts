@@ -1,17 +1,17 @@
 /**
- * Refuses to start a node that other machines could reach without a secret, unless `allowAnonymous` is set.
+ * Refuses to start a node that other hosts could reach without a secret, unless `allowAnonymous` is set.
  *
  * A data directory records that its node ran with a secret, so that a forgotten variable cannot open the node's port to
- * everyone. A backup carries the record into the restored directories. A user's own storage has none.
+ * everyone. Restoring a backup restores this record too. A custom storage has no such record.
  * @module
  */
 import { invalidOption } from "../protocol/option-checks.ts";
 
-/** @throws {ViewstampError} `InvalidOptions` if one of the node's addresses is open to other machines */
+/** @throws {ViewstampError} `InvalidOptions` if one of the node's addresses is open to other hosts */
 export function refuseExposure(urls: readonly (string | undefined)[], sharesServer: boolean = false): void {
   for (const url of urls.filter((one) => one !== undefined)) {
     const { protocol, hostname, port } = new URL(url);
-    // A port shows that the address of a user's own transport is on a network.
+    // The address of a custom transport is assumed to be on a network if it has a port.
     const isNetwork = /^wss?:$/.test(protocol) || (port !== "" && protocol !== "memory:");
     // An application's server usually listens on every interface, or behind a public proxy.
     if (isNetwork && (sharesServer || !isLoopback(hostname)))

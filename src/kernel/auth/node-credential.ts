@@ -1,13 +1,13 @@
 /**
  * Signs and verifies the credential with which a node forwards HTTP requests to the primary. It has one signature for
  * each of the node's secrets, because during a rotation the node cannot know which of them the primary has. A JSON Web
- * Token could carry only one.
+ * Token could carry only one signature.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
 import { expiredText, NODE_SUBJECT, type Principal } from "./credentials.ts";
 
-/** Long enough for clocks that differ by minutes. */
+/** Long enough to tolerate minutes of clock skew. */
 const LIFETIME_MS = 600_000;
 const SHAPE = /^node\.(\d{1,15})\.((?:[\da-f]{2}){1,256})$/;
 
@@ -18,7 +18,7 @@ export function nodeCredential(sign: (data: Uint8Array) => Uint8Array, wallNow: 
 }
 
 /**
- * `undefined` if the credential is not one that a node of this cluster has made.
+ * Returns `undefined` unless a node of this cluster has signed the credential.
  * @throws {ViewstampError} `Unauthorized` if it has expired
  */
 export function nodePrincipal(

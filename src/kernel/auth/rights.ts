@@ -13,14 +13,14 @@ import {
 } from "../protocol/access.ts";
 import { ViewstampError } from "../protocol/errors.ts";
 
-/** A right has the same shape as the need that it satisfies. */
+/** A right has the same shape as a `Need`, which is what a call requires of its caller. */
 export type Right = Need;
 
 /** Names in messages are cut to this many characters. */
 const MAX_SHOWN_LENGTH = 200;
 
 /**
- * Reads `admin` or `MACHINE:read|write:NAME`. A `*` at the end of NAME matches any rest; elsewhere it is a plain
+ * Parses `admin` or `MACHINE:read|write:NAME`. A `*` at the end of NAME matches any suffix; elsewhere it is a plain
  * character.
  * @throws {ViewstampError} `InvalidOptions`
  */
@@ -37,22 +37,22 @@ export function parseRight(text: string, example: string): Right {
   return { machine, mode: mode === "read" ? "read" : "write", name: isPrefix ? name.slice(0, -1) : name, isPrefix };
 }
 
-/** The text that `parseRight` reads. */
+/** The inverse of `parseRight`. */
 export function formatRight(right: Right): string {
   return right === "admin" ? right : `${right.machine}:${right.mode}:${right.name}${right.isPrefix ? "*" : ""}`;
 }
 
 /**
- * The schema's message, if invalid input is the cause to report for a call that the rights do not cover. A caller
- * without any right to the machine learns nothing about its schemas.
+ * Returns the validation error of a refused call, if its input was invalid. Returns `undefined` to a caller without any
+ * right in the machine, who must learn nothing about its schemas.
  */
 export function invalidInputText(rights: readonly Right[], { invalid }: CallAccess): string | undefined {
   return invalid && hasRightIn(rights, invalid.machine) ? invalid.text : undefined;
 }
 
 /**
- * The message for an unknown call, if the caller has some right in the machine. It reveals nothing new: such a caller
- * could learn the names of the calls from the schemas' messages.
+ * Returns the message for an unknown call, if the caller has some right in the machine. This reveals nothing new,
+ * because such a caller could learn the names of the calls from validation errors.
  */
 export function unknownCallText(rights: readonly Right[], { unknown }: CallAccess): string | undefined {
   if (unknown === undefined || !hasRightIn(rights, unknown.machine)) return undefined;
@@ -95,7 +95,7 @@ export function namedSubjectText(own: string): string {
   return `only a caller with every right may pass subject, and the credential of ${quoted(own)} lacks "admin": leave subject out`;
 }
 
-/** A user's text for a message: shortened, in quotes, with control characters escaped. */
+/** Returns untrusted text for use in a message: shortened, in quotes, with control characters escaped. */
 export function quoted(text: string): string {
   const shown = text.length > MAX_SHOWN_LENGTH ? `${text.slice(0, MAX_SHOWN_LENGTH)}…` : text;
   return JSON.stringify(shown).replace(/[\u007f-\u009f]/g, (one) => `\\u00${one.charCodeAt(0).toString(16)}`);

@@ -14,10 +14,10 @@ export const MIN_SECRET_LENGTH = 32;
 /** A handshake carries one proof for each secret, and a wrong credential is tried against each. */
 export const MAX_SECRETS = 8;
 
-/** A comment in the syntax of another file format, a label that ends in a colon, or a section name. */
+/** Matches a line that is not a secret: a comment in another syntax, a label ending in a colon, or `[section]`. */
 const HEADING = /^(?:\/\/|\/\*|;|--|==|<!--|rem\s)|:$|^\[[^"']*\]$/i;
 const UNDERLINE = /^[-=/*;_~]+$/;
-/** What no generator prints: a space, a letter beyond ASCII, a URL, or words that are joined by dashes. */
+/** Matches text that no secret generator prints: a space, a non-ASCII letter, a URL, or words joined by dashes. */
 const PROSE = /[^!-~]|:\/\/|^[a-z]+(?:[-_.][a-z]+){2,}$/i;
 
 /**
@@ -59,7 +59,7 @@ export function parseSecrets(given: unknown, source: string = "secret"): Secrets
   return secrets;
 }
 
-/** For the text of a variable or a file, which a shell or an editor may have changed. */
+/** Like `parseSecrets`, for text from an environment variable or a file. Also refuses slips such as stray quotes. */
 export function parseWrittenSecrets(text: string, source: string): Secrets {
   const secrets = parseSecrets(text, source);
   const mistake = secrets.map(mistakeInSecret).find(Boolean);
@@ -67,7 +67,7 @@ export function parseWrittenSecrets(text: string, source: string): Secrets {
   throw invalidOption("secret", `${source} ${mistake}. That changes the secret, so if nodes use it, rotate it first`);
 }
 
-/** Each of these values is a valid secret, but would differ from the secret of the other nodes. */
+/** Describes a slip, such as stray quotes, that would silently give this node a different secret from its peers. */
 function mistakeInSecret(secret: string): string | undefined {
   if (/^["'[].*["'\]]$|^["'][\da-f]{64}$/.test(secret)) return "has quotes or brackets around a secret; remove them";
   if (/^(export )?\w*SECRET\s*[=:]/i.test(secret)) return "has a variable name before the secret; remove it";
@@ -85,7 +85,7 @@ function secretsIn(given: string, invalid: (problem: string) => Error): string[]
   const used = hasOther ? lines.filter(({ text }) => !isHeading(text)) : lines;
   return used.flatMap(({ number, text }) => {
     const secrets = text.split(",").filter((part) => part.trim() !== "");
-    // Anyone who knows the sentence could issue credentials.
+    // A stray comment must not become a secret, because anyone who knows its text could issue credentials.
     if (used.length > 1 && secrets.some((one) => PROSE.test(one.trim())))
       throw invalid(
         `has text in line ${number} that is no random secret. If it is a comment, begin the line with "#", and reissue ` +
@@ -96,8 +96,8 @@ function secretsIn(given: string, invalid: (problem: string) => Error): string[]
 }
 
 /**
- * A random secret in base64 can begin with `//`, but it has no spaces. A line with such a secret must not be taken for
- * a heading.
+ * A random secret in base64 can begin with `//`, but it has no spaces. A line with such a secret must not be mistaken
+ * for a heading.
  */
 function isHeading(line: string): boolean {
   const isRandom = (part: string): boolean => part.length >= MIN_SECRET_LENGTH && !/\s/.test(part);

@@ -8,19 +8,19 @@ import { nodePrincipal } from "./node-credential.ts";
 import { MAX_SECRETS, type Secrets } from "./secrets.ts";
 import { VerifiedCredentials } from "./verified-credentials.ts";
 
-/** Each purpose has its own derived key, so a signature made for one is useless for another. */
+/** Each purpose has its own derived key, so a signature is valid for only one purpose. */
 export type Purpose = "dialer" | "listener" | "session" | "node";
 
 /** The authentication settings of a node that has a secret. */
 export interface Security {
-  /** Peers and clients that present no proof are still admitted, with every right. */
+  /** Peers and clients that do not authenticate are still admitted, with every right. */
   readonly allowAnonymous: boolean;
   /**
    * Verifies a credential. `wallNow` is in milliseconds since 1970.
    * @throws {ViewstampError} `Unauthorized`
    */
   verify(credential: string, wallNow: number): Promise<Principal>;
-  /** One HMAC for each secret, so that two nodes agree during a rotation whenever they share any secret. */
+  /** Returns one HMAC per secret, concatenated, so that two nodes agree during a rotation if they share any secret. */
   sign(purpose: Purpose, data: Uint8Array): Uint8Array;
   /** Whether `signature` contains the HMAC of `data` under one of the secrets. */
   isSigned(purpose: Purpose, data: Uint8Array, signature: Uint8Array): boolean;
@@ -35,7 +35,7 @@ export const MAX_SIGNATURE_BYTES: number = MAX_SECRETS * MAC_BYTES;
 export interface Cryptography {
   /** See `Security.verify`. */
   verifyToken(secrets: Secrets, credential: string, wallNow: number): Promise<Principal>;
-  /** HMAC-SHA-256. Synchronous, unlike Web Crypto, because a ticket is checked before the message that follows it. */
+  /** HMAC-SHA-256. Synchronous, unlike Web Crypto, so that checking a session's ticket cannot reorder messages. */
   hmac(key: string | Uint8Array, data: string | Uint8Array): Uint8Array;
   timingSafeEqual(one: Uint8Array, other: Uint8Array): boolean;
 }

@@ -9,14 +9,14 @@ import type { ClusterId, Viewstamp } from "../protocol/view.ts";
 import { MAX_SIGNATURE_BYTES, type Security } from "./security.ts";
 
 /**
- * The most sessions that a connection remembers. A client uses one at a time, and must present the ticket of a
- * forgotten one again.
+ * The most sessions that a connection remembers. A client uses one session at a time. To use a forgotten session, it
+ * must present the ticket again.
  */
 const MAX_SESSIONS = 64;
 
 interface Claim {
   readonly vid: number;
-  /** The ticket as presented; `undefined` once the claim is proven. */
+  /** The ticket as presented; `undefined` once the ownership is verified. */
   readonly ticket: Uint8Array | undefined;
 }
 
@@ -50,7 +50,7 @@ export class OwnedSessions {
     if (claim === undefined || claim.vid !== session.vid) return false;
     if (claim.ticket === undefined) return true;
     const isValid = this.#security.isSigned("session", this.#signedBytes(cluster, session), claim.ticket);
-    // A new ticket on every connection lets a session outlive the secret under which it was opened.
+    // Issue a fresh ticket, so that the session stays usable after the secret that signed the old one is retired.
     if (isValid) this.grant(cluster, session);
     else this.#claims.delete(session.seqno);
     return isValid;

@@ -2,9 +2,9 @@
  * Decides whether a caller may make a call, for both connections and HTTP requests.
  *
  * During an upgrade, a call must pass the access rules of every machine version that might execute it. A version that
- * is *on hold* (delayed to allow a rollback) cannot execute it, so its rules do not count yet. When the hold ends, the
- * node closes the connections that relied on this, and waits for such HTTP requests to finish before it offers the
- * version.
+ * is *on hold* (delayed to allow a rollback) cannot execute the call, so its rules do not count yet. When the hold
+ * ends, the node closes the connections whose calls only the old rules allowed. It also waits for such HTTP requests to
+ * finish before it agrees to upgrade.
  * @module
  */
 import type { CallAccess, VersionsOnHold } from "../protocol/access.ts";
@@ -18,7 +18,7 @@ import { forbiddenText, invalidInputText, missingRight, unknownCallText } from "
 
 export type Verdict =
   | { readonly type: "allowed" }
-  /** The call must not reach a later version of the machine, which does not admit the caller. */
+  /** Allowed only up to this version of the machine. A later version, which is on hold, would refuse the caller. */
   | { readonly type: "whileOnHold"; readonly machine: string; readonly version: number }
   | { readonly type: "refused"; readonly code: "FORBIDDEN" | "INVALID" | "BUSY"; readonly text: string };
 
@@ -36,7 +36,7 @@ const NOT_FORWARDED: Verdict = {
   text: "the node that forwarded this call is too far behind to say whose it is: try again, or ask another node",
 };
 
-/** The verdict by the call's `allow`. Unlike rights, that also applies to an admin, and on a node without a secret. */
+/** Checks the handler's `allow` rule. Unlike rights, it also applies to admins, and on a node without a secret. */
 export function verdictByAllow(
   machine: Pick<MachineIntake, "exclusions">,
   body: Uint8Array,
@@ -55,14 +55,14 @@ export function verdictByAllow(
   return verdict;
 }
 
-/** The error with which a node's own interfaces report a refusal. */
+/** Converts a refusal to the error that the node's own interfaces, such as the HTTP API, report. */
 export function errorOfVerdict({ code, text }: Verdict & { readonly type: "refused" }): ViewstampError {
   if (text.startsWith(NOT_ALLOWED_PREFIX))
     return new ViewstampError("NotAllowed", text.slice(NOT_ALLOWED_PREFIX.length));
   return new ViewstampError(code === "INVALID" ? "InvalidInput" : code === "BUSY" ? "Busy" : "Forbidden", text);
 }
 
-/** The verdict by the caller's rights. */
+/** Checks the caller's rights against the rights that the call needs. */
 export function verdictOn({ subject, rights }: Principal, access: CallAccess, onHold: VersionsOnHold): Verdict {
   let missing = missingRight(rights, access.needs);
   if (missing === undefined) return ALLOWED;

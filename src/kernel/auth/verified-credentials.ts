@@ -6,7 +6,7 @@
  */
 import { expiredText, type Principal } from "./credentials.ts";
 
-/** The total length of the credentials, each of which has about a hundred characters or more. */
+/** The limit on the cached credentials' total length. Each has about a hundred characters or more. */
 const MAX_LENGTH = 128 * 1024;
 
 export class VerifiedCredentials {
@@ -14,7 +14,7 @@ export class VerifiedCredentials {
   readonly #known: Map<string, { readonly principal: Principal; readonly since: number }> = new Map();
   #length = 0;
 
-  /** A credential may not have been valid before it was verified, which matters if the clock is set back. */
+  /** Misses if the clock was set back to before the verification, when the credential may not yet have been valid. */
   get(credential: string, wallNow: number): Principal | undefined {
     const known = this.#known.get(credential);
     if (known === undefined || wallNow < known.since) return undefined;

@@ -9,14 +9,14 @@ import type { Security } from "./security.ts";
 export interface WebAccess {
   /**
    * Whether a `Host` header names this cluster. A page whose own name has been re-pointed at the node (DNS rebinding)
-   * is of the same origin as the node, and only that header reveals the difference.
+   * has the same origin as the node, so only the `Host` header reveals the attack.
    */
   isKnownHost(host: string): boolean;
-  /** Whether `origin` is listed in `origins`, or is that of the node itself as `host` names it. */
+  /** Whether `origin` is listed in `origins`, or is the node's own origin according to the `Host` header. */
   admitsOrigin(origin: string, host: string): boolean;
   /**
-   * Why a node that trusts every local caller refuses a request that may come from elsewhere. The names of the headers
-   * are in lower case. The text repeats nothing from the request.
+   * Returns a refusal if this node serves only local callers and the request may come from another host. `headerNames`
+   * must be in lower case. The text never quotes the request.
    */
   remoteRefusal(host: string, headerNames: Iterable<string>): string | undefined;
 }
@@ -45,7 +45,7 @@ const UNKNOWN_HOST = `this node has no secret, so it does not answer under this 
 export function webAccessOf({ cluster, listen, advertise, transport, security, isLocalOnly }: Node): WebAccess {
   const urls = [...cluster.map(({ url }) => url), listen, advertise ?? listen, ...(transport.origins?.listed ?? [])];
   const names = new Set(urls.map((url) => URL.parse(url)?.hostname.toLowerCase()));
-  // Nearly every request has the host of the one before, and parsing it costs more than the rest of the checks.
+  // Cache the last host: nearly every request repeats it, and parsing costs more than all the other checks.
   let lastKnown: string | undefined;
   const isKnownHost = (host: string): boolean => {
     if (host === lastKnown) return true;
