@@ -42,7 +42,7 @@ export class AddressBook {
     return this.#cluster.every(({ id }) => id === this.#newest.self.id);
   }
 
-  /** Whether a node with this id may become a member. A mistyped id must not enlarge the quorum for ever. */
+  /** Whether a node with this id may become a member. A mistyped id must not enlarge the quorum permanently. */
   mayJoin(id: NodeId): "yes" | "barred" | "unknown" {
     const { view } = this.#newest;
     if (view === undefined) return "unknown";
@@ -52,14 +52,14 @@ export class AddressBook {
   }
 
   /**
-   * The address of a running node that has the id of `peer`, but other data and another address. A node whose list was
-   * copied from this cluster looks like that node's replacement, and would push it out.
+   * Returns the address of a running acceptor that has `peer`'s id but a different incarnation and address. A node
+   * started with a copy of this cluster's node list would otherwise be mistaken for that acceptor's replacement.
    */
   rivalOf(peer: Member, { liveness }: Suspicions, now: number): string | undefined {
     const holder = findById(this.#newest.view?.acceptors ?? [], peer.id);
     if (holder === undefined || sameIdentity(holder, peer)) return undefined;
     const url = this.#urls.get(peer.id) ?? holder.url;
-    // Backups exchange no heartbeats, so only the connection shows that the holder runs.
+    // Backups exchange no heartbeats, so only an open connection shows that the acceptor is running.
     return url !== peer.url && liveness.isReached(peer.id, now) && !liveness.isGone(holder) ? url : undefined;
   }
 
@@ -94,7 +94,7 @@ export class AddressBook {
     return this.peers().length !== before;
   }
 
-  /** The new incarnations of acceptors that have restarted with other data, by id. */
+  /** The new incarnations of acceptors that have restarted with different data, by id. */
   returned(view: View, suspicions: Suspicions): Map<NodeId, Member> {
     const returned = new Map<NodeId, Member>();
     for (const acceptor of view.acceptors) {

@@ -11,8 +11,8 @@ export interface Campaign {
   readonly intent: Intent;
   readonly proposer: Proposer;
   /**
-   * The write that stores this node's own promise or acceptance, which counts only once it is durable. 0 after it is
-   * counted.
+   * The number of the disk write that stores this node's own promise or acceptance. That vote counts only once the
+   * write is durable, and this field is then reset to 0.
    */
   ownWrite: number;
   /** The `prepare` or `accept` that is resent to acceptors that have not answered. */

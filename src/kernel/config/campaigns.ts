@@ -2,8 +2,8 @@
  * Acts as this node's Paxos proposer. It decides whether the cluster needs a new view, and then tries to have one
  * chosen. Each attempt, under one ballot, is a *campaign*, and a node has at most one at a time.
  *
- * If a ballot gets no answer, the node resends it instead of starting a higher one. That is as safe, and needs fewer
- * disk writes.
+ * If a ballot gets no answer, the node resends it instead of starting a higher ballot. Resending is just as safe, and
+ * needs fewer disk writes.
  * @module
  */
 
@@ -38,7 +38,7 @@ export interface CampaignsSetup {
  */
 const MAX_DOUBLINGS = 7;
 
-/** From its start until this node learns the decision, a ballot waits for about this many writes in a row. */
+/** A ballot waits for about this many sequential disk writes before this node learns the decision. */
 const WRITES_PER_BALLOT = 6;
 
 export class Campaigns {
@@ -54,14 +54,14 @@ export class Campaigns {
   #seenRound = 0;
   #failures = 0;
   #nextAttemptAt = 0;
-  /** When this node first met a rival's ballot in this instance, or last lost to one. */
+  /** When this node first saw another proposer's ballot in this instance, or last lost to such a ballot. */
   #rivalAt: number | undefined;
   #lastWriteMs = 0;
   /**
    * An `accept` that adds a member has been sent. That view may be chosen at any time, so the primary must not append.
    */
   #isAdmissionSent = false;
-  /** Some acceptor may have accepted a value, so the primary must run the instance until a view is decided. */
+  /** An acceptor may have accepted a value, so the primary must continue the Paxos instance until a view is decided. */
   #mustFinish = false;
   #learner: Member | undefined;
   #change: OperatorChange | undefined;
@@ -119,7 +119,7 @@ export class Campaigns {
     this.#restart(now);
   }
 
-  /** Cancels the admission. Returns `false` if its `accept` has been sent, because that cannot be taken back. */
+  /** Cancels the admission. Returns `false` if its `accept` has been sent, which cannot be undone. */
   cancelAdmit(now: number): boolean {
     if (this.#isAdmissionSent) return false;
     this.#learner = undefined;
@@ -212,7 +212,7 @@ export class Campaigns {
     this.abandon(now);
   }
 
-  /** Counts this node's own promise or acceptance once it is durable. Returns the view if that decides it. */
+  /** Counts this node's own promise or acceptance once it is durable. Returns the view if it is now chosen. */
   onDurable(write: number, now: number, tookMs: number): View | undefined {
     this.#lastWriteMs = tookMs;
     const campaign = this.#campaign;
@@ -236,11 +236,12 @@ export class Campaigns {
   }
 
   /**
-   * On slow disks the back-off is far shorter than a ballot, and two proposers would preempt each other for seconds.
+   * True while this node should let another proposer's ballot finish. On slow disks a ballot takes far longer than the
+   * back-off, so two proposers would otherwise preempt each other for seconds.
    */
   #yieldsToRival(now: number): boolean {
     const { heartbeatMs, suspectMs } = this.#options;
-    // Backups drop their ballots when they hear from a restarted primary, so that one must go on.
+    // A restarted primary must not yield, because backups abandon their own ballots when they hear from it.
     if (this.#newest.isPrimary() || this.#rivalAt === undefined || this.#lastWriteMs < heartbeatMs) return false;
     return now - this.#rivalAt < WRITES_PER_BALLOT * Math.min(this.#lastWriteMs, suspectMs);
   }
@@ -292,9 +293,8 @@ export class Campaigns {
   }
 
   /**
-   * Whether this non-member must finish the instance. It has accepted a value that may have been chosen, and every
-   * member that could finish the instance may be gone. It never proposes a value of its own: phase 1 makes it adopt the
-   * value that it accepted, or one with a higher ballot.
+   * True if this non-member must finish the Paxos instance: it has accepted a value that may have been chosen, and all
+   * members may be gone. It never proposes a value of its own, because phase 1 makes it adopt an accepted value.
    */
   #isOrphaned(now: number): boolean {
     const { view, acceptor } = this.#newest;
@@ -331,13 +331,12 @@ export class Campaigns {
 
   #isPhaseOneOver(campaign: Campaign, now: number): boolean {
     const { heartbeatMs, suspectMs } = this.#options;
-    // All clients wait while a primary is replaced or restarts, so the wait for promises is short then. A serving
-    // primary can afford to wait for distant members.
+    // All clients wait while a primary is replaced or restarts, so the wait for promises is short in that case. A
+    // serving primary can afford to wait for distant members.
     const timeoutMs = this.#newest.leads ? suspectMs : 2 * heartbeatMs;
     if (now - (campaign.quorumAt ?? now) > timeoutMs) return true;
     const { base } = campaign.proposer;
-    // A removal needs promises from a majority of the remaining acceptors, so it also waits for those that are not
-    // members.
+    // A removal needs promises from a majority of the remaining acceptors, so it waits for non-members too.
     const isRemoval = campaign.intent.kind === "shrink" && campaign.intent.change?.action === "remove";
     return (isRemoval ? base.acceptors : base.members).every(
       (member) =>

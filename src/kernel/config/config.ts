@@ -57,7 +57,7 @@ export interface ConfigSetup extends Build {
   /** The nodes of the `cluster` option. They bootstrap the cluster together, and may always join it. */
   readonly cluster: readonly Invitation[];
   readonly options: CoreOptions;
-  /** The supported machines that a new cluster does not run at first. */
+  /** Machines that this build supports but does not add to a new cluster. */
   readonly passive?: readonly string[] | undefined;
   readonly durable: DurableState;
   /** False once this node's data has been quarantined. Such a node may only join a cluster. */
@@ -114,7 +114,7 @@ export class Config {
     this.#voting = new Voting(newest, suspicions, options, output);
     this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
     this.#build = { supported, releasedMachines };
-    // A full node creates a cluster of the kernel if another node lacks the services.
+    // Keep the kernel's system machine, so that a cluster can also be created with a node that lacks the services.
     this.#initial = withoutPassive(
       supported,
       passive?.filter((name) => name !== KERNEL_MACHINE),
@@ -207,8 +207,8 @@ export class Config {
   recordContact(from: Identity, message: PeerMessage, now: number): void {
     const isPrimary = this.isPrimary(from);
     if (message.type === "heartbeat" && isPrimary) this.liveness.setImpaired(from, message.impaired);
-    // A primary that asks for newer views is not leading, perhaps because its disk hangs. A primary that this node
-    // cannot reach does not count either, because it would ask for promises for ever.
+    // A primary that sends `fetch` is not leading, perhaps because its disk hangs. Messages from a primary that this
+    // node cannot reach are ignored too: that primary would never get this node's promise, and would retry for ever.
     const mayLead = message.type !== "fetch" && this.liveness.isReached(from.id, now);
     if (!isPrimary || mayLead) this.liveness.recordContact(from, now);
   }
@@ -264,7 +264,7 @@ export class Config {
     this.#campaigns.admit(learner, now);
   }
 
-  /** Returns `false` if the admission's `accept` has been sent, because that cannot be taken back. */
+  /** Returns `false` if the admission's `accept` has been sent, which cannot be undone. */
   cancelAdmit(now: number): boolean {
     return this.#campaigns.cancelAdmit(now);
   }
@@ -273,12 +273,12 @@ export class Config {
     this.#campaigns.handOver(now);
   }
 
-  /** A primary that has diverged or is slow proposes this member as its successor. `undefined` withdraws that. */
+  /** Makes a diverged or slow primary propose this member as its successor. `undefined` cancels the proposal. */
   passOn(successor: NodeId | undefined): void {
     this.#campaigns.passOn(successor);
   }
 
-  /** The primary proposes a view without these slow members. An empty list withdraws that. */
+  /** Makes the primary propose a view without these slow members. An empty list cancels the proposal. */
   demote(ids: readonly NodeId[]): void {
     this.#campaigns.demote(ids);
   }
@@ -291,10 +291,7 @@ export class Config {
     this.#campaigns.cancelChange(now);
   }
 
-  /**
-   * Call when an acceptor reports an accepted value for the next instance. No read can be confirmed until that is
-   * decided.
-   */
+  /** Call when an acceptor reports an accepted value for the next instance. Reads block until that instance ends. */
   runInstance(): void {
     this.#campaigns.runInstance();
   }
@@ -319,7 +316,7 @@ export class Config {
 
   #onPrepare(from: Identity, message: Prepare, now: number): View | undefined {
     if (this.view === undefined) {
-      // A node learns its first view only from `genesis`, which has extra checks, so we fetch that.
+      // A node learns its first view only from `genesis`, which has extra checks, so request that message.
       this.#output.send(from.id, { type: "fetch", vid: 0 }, 0);
       return undefined;
     }
@@ -342,8 +339,8 @@ export class Config {
   }
 
   /**
-   * Adopts a view that was chosen in this node's campaign, and sends it to the old and new acceptors once it is durable
-   * here.
+   * Adopts a view that was chosen in this node's campaign, and sends it to the old and new acceptors once it is on this
+   * node's disk.
    */
   #decide(chosen: View | undefined, now: number): View | undefined {
     if (chosen === undefined) return undefined;
@@ -381,8 +378,8 @@ export class Config {
   }
 
   /**
-   * A bootstrapper that crashed after storing the cluster id but before storing view 1 has sent neither, so it is still
-   * fresh.
+   * True if this node has not joined a cluster. That includes a bootstrapper that crashed after storing the cluster id
+   * but before storing view 1, because it has sent neither to any peer.
    */
   #isFresh(): boolean {
     if (this.#bootstrap === undefined || this.view !== undefined) return false;
@@ -417,8 +414,8 @@ export class Config {
   }
 
   /**
-   * A member cannot rely on its own proposals to reveal a newer view, because the acceptors that it knows may all be
-   * gone.
+   * True if a newer view may exist. This node's own proposals may not reveal that view, because all the acceptors that
+   * it knows may be gone.
    */
   #mayBeBehind(now: number): boolean {
     const { view } = this;
@@ -464,9 +461,9 @@ export class Config {
   }
 
   /**
-   * A member counts as a replica of the whole log, so its build must be able to execute the log. That can fail if
-   * another build sent `fresh` from this data directory. The node then stores nothing, so that the other build can
-   * still start.
+   * A member counts as a replica of the whole log, so its build must be able to execute the log. That may not be true
+   * if an earlier process with a different build sent this node's `fresh`. In that case the node throws before it
+   * stores anything, so that the earlier build can still start on the data.
    */
   #joinCluster({ clusterId, origin, view }: Genesis): void {
     if (lacksServices(this.#build.supported, origin))

@@ -7,7 +7,7 @@
  * groups could otherwise each create a cluster.
  *
  * The bootstrapper may lose its disk and create another view 1. So a fresh node accepts a view 1 only if the view lists
- * that node's own incarnation, and the sender is a member or the incarnation of the bootstrapper to which it reported.
+ * its own incarnation, and comes from another member or from the bootstrapper incarnation to which it sent `fresh`.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -35,10 +35,7 @@ export class Bootstrap {
     NodeId,
     { readonly incarnation: Incarnation; readonly supported: readonly SupportedVersions[] }
   > = new Map();
-  /**
-   * The bootstrapper's incarnation on the outbound link, while that is up. Inbound messages may come from an earlier
-   * one.
-   */
+  /** The bootstrapper's incarnation, while the outbound link is up. Inbound messages may be from an older process. */
   #linked: Incarnation | undefined;
   /** The incarnation of the bootstrapper that this node last sent `fresh` to. */
   #sentFreshTo: Incarnation | undefined;
@@ -75,7 +72,7 @@ export class Bootstrap {
     this.#fresh.set(from.id, { incarnation: from.incarnation, supported });
   }
 
-  /** A node that is no longer connected may come back with other data. */
+  /** Drops the node's `fresh` report, because a disconnected node may come back with different data. */
   forget(id: NodeId): void {
     this.#fresh.delete(id);
   }
@@ -93,7 +90,7 @@ export class Bootstrap {
   }
 
   /**
-   * The machines with which the cluster begins: those that all nodes have, in the newest versions that all can run.
+   * Returns the cluster's initial machines: those that all nodes have, in the newest versions that all nodes support.
    * @throws {ViewstampError} `WrongMachine` if there are none
    */
   origin(own: readonly SupportedVersions[]): MachineVersion[] {
@@ -112,9 +109,7 @@ export class Bootstrap {
     throw new ViewstampError("WrongMachine", `${text}: start all nodes with the same machines`);
   }
 
-  /**
-   * Whether a fresh node may accept this `genesis`. It must never join a view 1 that the bootstrapper has abandoned.
-   */
+  /** Whether a fresh node may accept this `genesis`. It must not join a view 1 that the bootstrapper has lost. */
   mayTake(genesis: Genesis, from: Identity): boolean {
     const { view } = genesis;
     if (view.vid > 1) return true;

@@ -13,20 +13,19 @@ interface Peer {
   lastContactAt: number | undefined;
   /** Silence before this time does not count. */
   graceFrom: number;
-  /** Its address refuses connections, so its process is gone. */
+  /** The peer's address refuses connections, so its process is gone. */
   refused: boolean;
-  /** It has reported that it cannot work as primary. Its messages then do not reset `lastContactAt`. */
+  /** The peer has reported that it cannot work as primary. While set, its messages do not update `lastContactAt`. */
   impaired: boolean;
-  /** For a replaced incarnation: since when its messages have been arriving while its successor is silent. */
+  /** For a replaced incarnation: when its messages began to arrive again while its successor was silent. */
   backSince: number | undefined;
 }
 
 export class Liveness {
   readonly #peers: Map<NodeId, Peer> = new Map();
   /**
-   * Incarnations that a view has replaced with a newer one. Their last messages may arrive long after they died, so
-   * such a message does not prove that the successor is dead. If the old data is found again, the node rejoins as a
-   * learner.
+   * Incarnations that a view has replaced. Their last messages may arrive long after they died, so such a message does
+   * not prove that the successor is dead. A node that restarts on its old data rejoins as a learner.
    */
   readonly #replaced: Map<NodeId, Peer> = new Map();
   /**
@@ -80,8 +79,8 @@ export class Liveness {
 
   /**
    * Call for each newer view. It clears the `impaired` flags, which describe only the old primary. It also forgets
-   * incarnations that differ from the view's: they may be older ones, so they count as restarts only when they are seen
-   * again.
+   * incarnations that differ from the view's: such an incarnation may be outdated, so it counts as a restart only if it
+   * is seen again.
    */
   newView(previous: readonly Identity[], acceptors: readonly Identity[]): void {
     for (const peer of this.#peers.values()) peer.impaired = false;
@@ -144,7 +143,7 @@ export class Liveness {
     return state.refused || this.hasReturned(node);
   }
 
-  /** Whether the node has returned as another incarnation, which means that the given one is dead. */
+  /** True if the node has restarted as a different incarnation, which means that the given incarnation is dead. */
   hasReturned(node: Identity): boolean {
     const { incarnation } = this.#peer(node.id);
     return incarnation !== undefined && !sameIdentity(node, { id: node.id, incarnation });
@@ -155,9 +154,9 @@ export class Liveness {
   }
 
   /**
-   * Whether a replaced incarnation is running again, as when a node was started on the wrong directory and then on the
-   * right one. It must answer at the node's address while its successor has been silent for `suspectMs`. It must also
-   * keep sending for another `suspectMs`, because a paused node receives a dead peer's last messages in one burst.
+   * True if a replaced incarnation is running again, as when a node was started on the wrong directory and then on the
+   * right directory. It must answer at the node's address after its successor has been silent for `suspectMs`, and keep
+   * sending for another `suspectMs`. One burst is no proof: a paused node gets a dead peer's last messages that way.
    */
   #hasComeBack({ id, incarnation }: Identity, now: number): boolean {
     const replaced = this.#replaced.get(id);
@@ -201,9 +200,7 @@ export class Liveness {
     return state;
   }
 
-  /**
-   * The state of this incarnation if it has been replaced; otherwise the state of the incarnation that was seen last.
-   */
+  /** Returns this incarnation's state if it has been replaced, and otherwise the state of the latest incarnation. */
   #stateOf({ id, incarnation }: Identity): Peer {
     const replaced = this.#replaced.get(id);
     return replaced?.incarnation === incarnation ? replaced : this.#peer(id);

@@ -18,7 +18,7 @@ import {
   type View,
 } from "../protocol/view.ts";
 
-/** An operator's change of membership. It is applied as part of a shrink. */
+/** An operator's membership change. It is applied as part of a `shrink` intent. */
 export type MembershipChange =
   | { readonly action: "add"; readonly id: NodeId; readonly url: string }
   | { readonly action: "remove"; readonly id: NodeId }
@@ -56,11 +56,11 @@ export interface Situation {
   readonly view: View;
   readonly self: Member;
   readonly intent: Intent;
-  /** The acceptors that have promised this ballot, as the incarnation that the view names. */
+  /** The acceptors that have promised this ballot, and still have the incarnation that the view lists. */
   readonly responders: ReadonlySet<NodeId>;
   /** Members to leave out if possible, although they answer: they do not log entries, or they are shutting down. */
   readonly unfit: ReadonlySet<NodeId>;
-  /** The new incarnations of acceptors that have restarted with other data, by id. */
+  /** The new incarnations of acceptors that have restarted with different data, by id. */
   readonly returned: ReadonlyMap<NodeId, Member>;
   /** The address that each node advertised last. */
   readonly urls: ReadonlyMap<NodeId, string>;
@@ -83,10 +83,10 @@ export function nextView(situation: Situation): View | undefined {
 function admit(situation: Situation, learner: Member, replaces: readonly NodeId[]): View | undefined {
   const { view, self, responders, unfit, options } = situation;
   if (view.primary !== self.id || !situation.leads) return undefined;
-  // An id cannot be admitted while another incarnation of it is a member. A shrink must remove that one first.
+  // An id cannot be admitted while another incarnation of it is a member. A shrink must remove it first.
   if (findById(view.members, learner.id) !== undefined || view.barred.includes(learner.id)) return undefined;
   const others = view.acceptors.filter((acceptor) => acceptor.id !== learner.id);
-  // The conditions of a shrink apply, with the learner counted. Otherwise all members stay, and a shrink may follow.
+  // Drop the suspected members only if a shrink, counting the learner, would be allowed. Otherwise keep them all.
   const fit = view.members.filter(({ id }) => !replaces.includes(id) || (responders.has(id) && !unfit.has(id)));
   const canShrink =
     fit.length + 1 >= minMembers(options, others.length + 1) && fit.every(({ id }) => responders.has(id));
@@ -100,7 +100,7 @@ function admit(situation: Situation, learner: Member, replaces: readonly NodeId[
   });
 }
 
-/** Safe for the same reason as a takeover. The successor must have answered phase 1, or the view would be useless. */
+/** Safe for the same reason as `takeOver`. The successor must have answered phase 1, which shows that it is alive. */
 function passOn(situation: Situation, primary: NodeId): View | undefined {
   const { view, responders } = situation;
   return responders.has(primary) ? finish(situation, { ...view, primary }) : undefined;
@@ -125,7 +125,7 @@ function shrunkMembers(situation: Situation): readonly Member[] | undefined {
   if (remaining.length >= minMembers(options, acceptors.length)) return remaining;
   const candidates = view.members.filter(isCandidate);
   if (candidates.length === view.members.length) {
-    // No member can be spared. Keep them all, unless the purpose was to remove an unfit one.
+    // No member can be spared. Keep them all, unless the purpose was to remove an unfit member.
     const isRemoval = intent.kind === "shrink" && intent.change === undefined && unfit.size > 0;
     return isRemoval ? undefined : candidates;
   }
@@ -143,15 +143,15 @@ function shrink(situation: Situation, members: readonly Member[]): View | undefi
   );
   const acceptors = forget(remaining, members, situation.forgettable);
   // The removed node's vote could decide a view whose remaining acceptors can never form a majority. So a majority of
-  // them must have promised.
+  // the remaining acceptors must have promised.
   const promised = acceptors.filter(({ id }) => situation.responders.has(id));
   if (change?.action === "remove" && 2 * promised.length <= acceptors.length) return undefined;
   return finish(situation, { members, acceptors, primary, ...withChange(view, change) });
 }
 
 /**
- * The same members with the proposer as primary, for when a shrink would leave too few. It is safe without answers from
- * the other members: each has everything committed so far, and the view cannot become active while one is missing.
+ * Keeps all members and makes the proposer primary, for when a shrink would leave too few. This is safe without the
+ * other members' answers: each has all committed entries, and the view cannot become active while any is missing.
  */
 function takeOver(situation: Situation): View | undefined {
   const { view, self, intent, leads } = situation;

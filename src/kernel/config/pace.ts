@@ -11,19 +11,19 @@ import type { Identity, Incarnation, NodeId } from "../protocol/view.ts";
 import type { Removals } from "./removals.ts";
 import { timeout } from "./timeouts.ts";
 
-/** The slowest sample is remembered for one to two such windows, which spans snapshots and full garbage collections. */
+/** The slowest sample is remembered for one to two windows, long enough to cover a snapshot or a full GC. */
 const SLOWEST_WINDOW_MS = 120_000;
 
 /**
- * An interval is extended until the primary has made this many writes durable. What a view change itself stores does
- * not count, or each removal would supply the evidence for the next one.
+ * An interval is extended until the primary has made this many writes durable. The writes of a view change do not
+ * count; otherwise each removal would supply the evidence for the next removal.
  */
 const MIN_WRITES = 4;
 
 /** A node lags in an interval if its mean is this many times the majority's, and longer by `slowNodeMs`. */
 const SLOW_FACTOR = 4;
 
-/** A member counts as slow once the intervals in which it lagged outnumber those in which it did not by this many. */
+/** A member counts as slow once `Pace.strikes` reaches this number. */
 const MIN_STRIKES = 4;
 
 export class Pace {
@@ -44,7 +44,7 @@ export class Pace {
     this.incarnation = incarnation;
   }
 
-  /** The slowest recent sample as a member. */
+  /** The slowest recent sample, ignoring samples taken while the node was a learner. */
   get slowestMs(): number {
     return Math.max(this.#slowest.current, this.#slowest.previous);
   }
@@ -127,7 +127,7 @@ export class Paces {
     return [...this.#byId.values()].flatMap(({ slow }) => slow ?? []);
   }
 
-  /** The primary has finished a sync while an entry waited that does more than log the clocks. */
+  /** Call when the primary finishes a sync while a real write, not just a clock reading, was waiting. */
   countWrite(): void {
     this.#writes++;
   }
@@ -149,19 +149,18 @@ export class Paces {
   }
 
   /**
-   * Call when this node stops being the primary, so that the time until it leads again is not counted as time spent on
-   * a snapshot.
+   * Call when this node stops being the primary, so that the time until it leads again is not added to `#snapshotMs`.
    */
   stopLeading(): void {
     this.#savingSince = undefined;
   }
 
-  /** Adopts the verdict of a primary that has found itself slow. */
+  /** Marks a node as slow because that node, as primary, has reported itself slow. */
   adopt(node: Identity, { ackMs, majorityMs }: Omit<SlowNode, "id">, now: number): void {
     if (this.#slowNodeMs !== 0) this.#markSlow(this.of(node), { id: node.id, ackMs, majorityMs }, now);
   }
 
-  /** Withdraws all verdicts. Slow learners are then admitted, and stay until they are found slow again. */
+  /** Marks every node as not slow. Slow learners are then admitted, and stay until they are found slow again. */
   forgive(): void {
     this.#removals.forgive();
     for (const pace of this.#byId.values()) {
@@ -182,7 +181,7 @@ export class Paces {
     const found: SlowNode[] = [];
     for (const [id, pace] of this.#byId) {
       const isMember = paces.includes(pace);
-      // Any other learner lags because it is catching up.
+      // A learner is compared only if it was slow or stalled before. Other learners lag because they are catching up.
       const isCompared = isMember || pace.slow !== undefined || this.#removals.isOnProbation(pace, "stalled", now);
       if (pace.samples === 0 || !isCompared) continue;
       // Under full load the whole backlog queues at the slowest member, even if that member is only slightly slower.

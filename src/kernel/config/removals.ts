@@ -8,17 +8,17 @@ import type { Identity, Incarnation } from "../protocol/view.ts";
 import { backoffMs } from "../util/backoff.ts";
 import { type Timing, timeout } from "./timeouts.ts";
 
-/** The faults that a node can show outside the view too. Each occurrence restarts its probation. */
+/** Faults that are also detected while the node is a learner. Each fault restarts the node's probation. */
 type Fault = "stalled" | "slow";
 
 /** A new incarnation has a new disk, and starts with a clean history. */
 type Node = Pick<Identity, "incarnation">;
 
 interface History {
-  /** The least time between two admissions. It is apart from the probation, because a restart is not a relapse. */
+  /** The minimum time between two admissions. Separate from the probation, because a restart is not a new fault. */
   gapMs: number;
   probationMs: number;
-  /** Whether writes have waited for it, as a member, until it was suspected. */
+  /** True if the node, as a member, has blocked writes until it was suspected. */
   hasBlockedWrites: boolean;
   faultAt: Record<Fault, number>;
   /** How many prompt acknowledgements the node has sent since its last fault. */
@@ -45,12 +45,15 @@ export class Removals {
     this.#update(node, now).hasBlockedWrites = true;
   }
 
-  /** A learner may be late because it is catching up, so this counts only against one that was late as a member too. */
+  /** A learner may be late just because it is catching up, so this is a fault only if it was late as a member too. */
   acknowledgedLate(node: Node, now: number): void {
     if (this.#find(node, now)?.hasBlockedWrites === true) this.recordFault(node, "stalled", now);
   }
 
-  /** A stall may have been only the work of catching up. A lasting one has also put the node on probation as slow. */
+  /**
+   * Enough prompt acknowledgements end a `stalled` probation, because the stall may have been only catch-up work. A
+   * node with a lasting problem is also on probation as `slow`, which continues.
+   */
   acknowledgedInTime(node: Node, now: number): void {
     const history = this.#find(node, now);
     if (history !== undefined && ++history.promptAcks >= PROMPT_ACKS) history.faultAt.stalled = NEVER;
@@ -67,7 +70,7 @@ export class Removals {
     return history !== undefined && now - history.faultAt[fault] < history.probationMs;
   }
 
-  /** Ends every probation, and every long gap. */
+  /** Ends every probation, and resets every admission gap to its minimum. */
   forgive(): void {
     for (const history of this.#histories.values()) {
       history.gapMs = this.#options.suspectMs;
@@ -90,7 +93,7 @@ export class Removals {
     history.gapMs = Math.min(2 * gapMs, timeout(this.#options, "longestAdmissionGap"));
     history.admissionAt = now;
     const faultAt = Math.max(history.faultAt.stalled, history.faultAt.slow);
-    // A node that is admitted during its probation, because it is needed, has not claimed to have recovered.
+    // Double the next probation only if this one was completed. A node that is needed may be admitted earlier.
     if (faultAt !== NEVER && now - faultAt >= history.probationMs) {
       history.probationMs = Math.min(2 * history.probationMs, timeout(this.#options, "longestProbation"));
       history.faultAt = { stalled: NEVER, slow: NEVER };

@@ -21,8 +21,8 @@ import { forget, minMembers } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
 
 /**
- * Why a member that still answers should leave the view. `leaving`: it is shutting down, which lasts until it restarts.
- * `unreachable`: lasts until a connection opens. `idle`: it logs no entries, which lasts until it does.
+ * Why a member that still answers should leave the view, and when that mark is cleared. `leaving`: it is shutting down;
+ * cleared when it restarts. `unreachable`: cleared when a connection opens. `idle`: cleared when it logs entries.
  */
 export type WhyUnfit = "leaving" | "unreachable" | "idle";
 
@@ -37,7 +37,7 @@ export class Suspicions {
   readonly #options: CoreOptions;
   readonly #output: ConfigOutput;
   readonly #random: SeededRandom;
-  /** Members that answer but do not log, or that are leaving. */
+  /** Members that should leave the view although they still answer. */
   readonly #unfit: Map<NodeId, Unfit> = new Map();
   readonly #suspected: Set<NodeId> = new Set();
   #primarySuspectedSince: number | undefined;
@@ -72,19 +72,13 @@ export class Suspicions {
     if (why === "leaving" || !this.#unfit.has(id)) this.#unfit.set(id, { why, reason });
   }
 
-  /**
-   * A member that is reachable again may stay. Without it the next view might contain only members that are about to
-   * fail.
-   */
+  /** A member that is reachable again may stay. Otherwise the next view might contain only failing members. */
   linkUp(peer: Identity): void {
     this.liveness.linkUp(peer);
     if (this.#unfit.get(peer.id)?.why === "unreachable") this.#unfit.delete(peer.id);
   }
 
-  /**
-   * A new connection may come from a restarted process, which is not leaving. A process that is leaving repeats its
-   * message.
-   */
+  /** A new connection may be from a restarted process. A process that is still stopping will repeat `leaving`. */
   inboundUp(peer: Identity): void {
     this.liveness.inboundUp(peer);
     if (this.#unfit.get(peer.id)?.why === "leaving") this.#unfit.delete(peer.id);
@@ -101,8 +95,8 @@ export class Suspicions {
     this.#unfit.clear();
     this.#suspected.clear();
     this.liveness.newView(previous?.acceptors ?? [], view.acceptors);
-    // Backups talk only to the primary, so silence from before a change of primary means nothing, except for
-    // that of the primary which this node has just replaced.
+    // Backups talk only to the primary, so silence from before a change of primary means nothing. The exception is a
+    // node that was already suspected, such as the primary that this node has just replaced.
     if (view.primary !== previous?.primary) {
       this.liveness.grace(view.primary, now);
       if (this.#newest.isPrimary()) {

@@ -7,7 +7,7 @@ import type { CoreOptions } from "../protocol/options.ts";
 /** In multiples of `suspectMs`. */
 const TIMEOUTS = {
   // Judging followers
-  /** A healthy follower acknowledges within this time, however far away it is. An earlier probe would only delay it. */
+  /** A healthy follower acknowledges within this time, however far away it is. Probing sooner only adds delay. */
   reprobe: 0.8,
   /** Each new connection gives a backup another `suspectMs` to acknowledge, so the total wait has its own limit. */
   stalledAcrossConnections: 2,
@@ -19,15 +19,15 @@ const TIMEOUTS = {
   admissionDrain: 0.5,
   /** A distant node or a slow disk may need this long for its promise and both phases of Paxos. */
   longestAdmission: 4,
-  /** A node in a crash loop pauses requests this rarely, and still returns soon after its repair. */
+  /** A node in a crash loop is readmitted at most this often, since each admission pauses requests. */
   longestAdmissionGap: 64,
   /** Admissions further apart than twice the longest gap are unrelated. */
   forgetAdmission: 128,
-  /** A slow or stalled node must keep pace for ten intervals, so that a lull does not pass for a recovery. */
+  /** A slow or stalled node must keep pace for ten intervals, so that low load is not mistaken for recovery. */
   probation: 20,
-  /** Each relapse slows writes for seconds, so a node that keeps relapsing stays out for minutes. */
+  /** Each readmission of a slow node slows writes for seconds, so a node that stays slow is kept out for minutes. */
   longestProbation: 640,
-  /** A fault this long after a probation is not a relapse. */
+  /** A fault this long after a probation counts as a first fault. */
   forgetProbation: 1200,
   /** A learner repeats `join` at least this often, because the primary may have forgotten it. */
   longestJoinGap: 8,
@@ -46,7 +46,7 @@ const TIMEOUTS = {
   renewalUptime: 4,
   /** An operator's change may have to wait for a shrink, and then for distant acceptors. */
   operatorChange: 4,
-  /** After a pause, a node has reconnected and learned of the views that it missed within this time. */
+  /** A node that a query has blocked reconnects and learns the views that it missed within this time. */
   blameQuery: 10,
 
   // Deploying an edit
@@ -56,19 +56,19 @@ const TIMEOUTS = {
   longestHandOver: 1200,
 
   // Catching up
-  /** A learner first repeats its request for a chunk after `suspectMs`. After twice that, it is probed again. */
+  /** A learner asks again for a chunk after `suspectMs`. If it is silent for this long, it is probed again. */
   idleTransfer: 2,
-  /** The wait for a chunk grows to this, because repeated requests would clog a slow link. */
+  /** The timeout for a chunk backs off up to this limit, because repeated requests would clog a slow link. */
   longestChunkWait: 8,
   /** Each attempt to save or receive a snapshot may cost the whole state. */
   snapshotRetry: 10,
-  /** The log is retained for a learner without progress for longer than it waits for a chunk. */
+  /** The log is retained this long for a learner that makes no progress. Exceeds `longestChunkWait`. */
   retainLog: 10,
   /** A learner that is silent for this long has missed two `join` messages. */
   forgetLearner: 20,
   /** A partial transfer is worth keeping through an outage of the network. */
   resumeTransfer: 120,
-  /** Each repair costs a transfer, so a node that keeps diverging gets one this rarely. */
+  /** Each repair costs a transfer, so a node that keeps diverging is repaired at most this often. */
   longestRepairGap: 64,
   /** Repairs further apart than twice the longest gap are unrelated. */
   forgetRepairs: 128,

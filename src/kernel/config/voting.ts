@@ -58,16 +58,13 @@ export class Voting {
     return true;
   }
 
-  /**
-   * Reports whether this node has accepted a successor to the sender's view. That view is at least as new as this
-   * node's.
-   */
+  /** Reports whether this node has accepted a successor to view `vid`, which must not be older than its own view. */
   confirm({ vid, round }: Confirm): Confirmed {
     const accepted = this.#newest.vid === vid && this.#newest.acceptor.accepted !== undefined;
     return { type: "confirmed", vid, round, accepted };
   }
 
-  /** Any acceptor may run a ballot: members propose new views, and the others only finish what they have accepted. */
+  /** Any acceptor may start a ballot: members propose new views, and non-members only finish an accepted value. */
   #isProposer(from: Identity, ballot: Ballot): boolean {
     return this.#newest.isAcceptor(from) && this.#newest.isAcceptor() && ballot.node === from.id;
   }

@@ -9,7 +9,7 @@ import { type AcceptedValue, type Ballot, compareBallots } from "../protocol/bal
 import type { View } from "../protocol/view.ts";
 
 export class Acceptor {
-  /** An acceptor has the state of this instance only. */
+  /** The Paxos instance that this acceptor votes in. */
   readonly instance: number;
   #promised: Ballot | undefined;
   #accepted: AcceptedValue | undefined;
@@ -28,7 +28,7 @@ export class Acceptor {
     return this.#accepted;
   }
 
-  /** The highest round promised, or 0. A new proposer must choose a higher one. */
+  /** The highest round promised, or 0. A new proposer must choose a higher round. */
   get round(): number {
     return this.#promised?.round ?? 0;
   }

@@ -18,7 +18,7 @@ export function plainDemand({ access: { grows, reserve }, callee }: Candidate, u
   return callee?.isCounted ? { kind: "countedWrites", free } : { kind: "writes", free, measurement: "first" };
 }
 
-/** `largest` names what takes most of the quota. */
+/** Returns the text of a refusal for a full state. `largest` names the data that takes most of the quota. */
 export function plainAdvice({ quota, access: { reserve } }: Excess, largest: string): string {
   return `${STATE_IS_FULL} ${quota}${reserve ? ` and ${reserve.name}` : ""}: ${largest}; delete data`;
 }

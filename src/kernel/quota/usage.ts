@@ -8,12 +8,12 @@ import type { Gauge } from "../protocol/machine.ts";
 import type { Counted } from "../protocol/machine-memory.ts";
 import type { Usage } from "../protocol/quota.ts";
 
-/** Long values get this much of the budget outside the heap. Watches and snapshots keep the overwritten ones alive. */
+/** Long values may use this share of the off-heap budget. The rest is for overwritten values that are still read. */
 export const LONG_VALUES_SHARE: number = 3 / 4;
 
 /**
- * The part of the quota that a kind without a reserve may take between two measurements, regardless of the others.
- * Commands whose kind is not determined leave this much free.
+ * The share of the quota that each kind of command without a reserve may use between two measurements, regardless of
+ * the other kinds. The primary skips classifying commands only while at least this share is free.
  */
 export const OWN_SHARE: number = 1 / 32;
 
@@ -35,8 +35,8 @@ export function freeForWrites({ quota, charge }: Usage): number {
 }
 
 /**
- * What is free for data that takes `ownBytes`. Other data counts only up to the quota, so data that overshoots it takes
- * nothing from the reserve.
+ * Returns the bytes still free for a reserve's data, which now takes `ownBytes`. Other data counts only up to the
+ * quota, so it cannot use up the reserve by exceeding the quota.
  */
 export function freeInReserve({ quota, charge }: Usage, { share }: Reserve, ownBytes: number): number {
   return quota * (1 + share) - Math.min(charge - ownBytes, quota) - ownBytes;
@@ -51,7 +51,7 @@ export function reserveGauges(usage: Usage, reserves: readonly Reserve[]): Gauge
   return reserves.flatMap((one) => (one.gauge ? gaugeWithin(one.gauge, bytes, freeInReserve(usage, one, bytes)) : []));
 }
 
-/** The limit is where the value would meet its threshold, if only more of the same were added. */
+/** Returns a gauge whose limit is the value plus the free bytes, or no gauge if nothing is used and nothing is free. */
 export function gaugeWithin(name: string, value: number, free: number): Gauge[] {
   return value === 0 && free <= 0 ? [] : [{ name, value, limit: Math.max(0, Math.ceil(value + free)) }];
 }
