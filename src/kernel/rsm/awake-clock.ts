@@ -22,10 +22,7 @@ export class AwakeClock {
     return this.#pausedMs;
   }
 
-  /**
-   * Records an event at the monotonic time `now`, and returns its awake time. The next tick was due at the awake time
-   * `dueAt`.
-   */
+  /** Records an event at monotonic time `now` and returns its awake time. `dueAt` is the next tick's deadline. */
   at(now: number, dueAt: number): number {
     const lateMs = now - Math.max(this.#steppedAt + this.#tickMs, this.monotonic(dueAt));
     this.#steppedAt = now;

@@ -5,16 +5,16 @@
  * @module
  */
 
-/** What the machines' code has taken of this event-loop iteration, as the driver has measured it. */
+/** The time spent in the machines' handlers in this event-loop iteration, as measured by the driver. */
 export interface HandlerTime {
   readonly spentMs: number;
-  /** Beyond this, handlers wait for a `continue`, or together they would keep the node from its heartbeats. */
+  /** Once this is spent, handlers wait for a `continue`, so that they do not delay the node's heartbeats. */
   readonly budgetMs: number;
 }
 
 export type WorkKind = "commands" | "reads" | "localReads" | "subscriptions";
 
-/** Decoding and answering are not timed, so a turn of trivial handlers must end by their number. */
+/** A turn also ends after this many executions, because decoding and answering are not included in `spentMs`. */
 const MAX_EXECUTIONS_PER_TURN = 1024;
 
 export class HandlerTurns {
@@ -27,7 +27,7 @@ export class HandlerTurns {
     this.#time = time;
   }
 
-  /** Call only with work to do. If the answer is no, request a `continue` and ask again in it. */
+  /** Call only when there is work to do. If it returns false, request a `continue` and ask again there. */
   mayRun(kind: WorkKind, isSliceFull: boolean): boolean {
     const { spentMs, budgetMs } = this.#time;
     this.#spentBefore = spentMs;
@@ -39,7 +39,7 @@ export class HandlerTurns {
     return false;
   }
 
-  /** The work that `mayRun` allowed is done. */
+  /** Call after each execution that `mayRun` allowed. */
   ran(): void {
     const turn = this.#queue[0];
     if (turn === undefined) return;
@@ -47,7 +47,7 @@ export class HandlerTurns {
     if (turn.spentMs >= this.#time.budgetMs || ++turn.executions >= MAX_EXECUTIONS_PER_TURN) this.#queue.shift();
   }
 
-  /** A kind keeps its place only by asking, so work that has ended with its client or its view blocks no other. */
+  /** Drops the kinds that have not called `mayRun` since the last `continue`, so cancelled work blocks nothing. */
   continued(): void {
     if (this.#queue.length > 0) this.#queue = this.#queue.filter(({ hasWorkLeft }) => hasWorkLeft);
     for (const turn of this.#queue) turn.hasWorkLeft = false;

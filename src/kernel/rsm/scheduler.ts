@@ -62,10 +62,7 @@ export class SliceScheduler {
     return new Slice(this.limits.sliceEntries);
   }
 
-  /**
-   * Runs a slice of commands or queries, which may be empty, and requests a `continue` for the rest. `run` returns
-   * bytes.
-   */
+  /** Runs one slice of handlers, and requests a `continue` if work is left. `run` returns the bytes it processed. */
   runHandlers(kind: WorkKind, hasWork: () => boolean, run: () => number): void {
     for (const slice = this.newSlice(); hasWork(); this.#turns.ran()) {
       if (!this.#turns.mayRun(kind, slice.isFull)) return this.requestContinue();

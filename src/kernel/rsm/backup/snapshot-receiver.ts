@@ -32,8 +32,8 @@ interface Receiving {
   /** The storage has the chunks before this one. */
   stored: number;
   /**
-   * When a chunk last arrived or was stored. Duplicates count, because they show a slow connection rather than a lossy
-   * one.
+   * When a chunk last arrived or was stored. Duplicates count, because they show that the connection is slow, not
+   * lossy.
    */
   progressAt: number;
   /**
@@ -53,7 +53,7 @@ interface Receiving {
 }
 
 export class SnapshotReceiver {
-  /** Why the last snapshot could not be restored. Empty once one is installed or none is needed. */
+  /** Why the last snapshot could not be restored. Cleared once a snapshot is installed or none is needed. */
   failure = "";
   /** The transfers that were started since this node last caught up. */
   transfersStarted = 0;
@@ -69,7 +69,7 @@ export class SnapshotReceiver {
   #failures = 0;
   /** Offers are ignored before this time. */
   #notBefore = Number.NEGATIVE_INFINITY;
-  /** How many repairs have followed each other closely. */
+  /** The number of recent repairs, which sets the back-off before the next repair. */
   #repairs = 0;
   #nextRepairAt = Number.NEGATIVE_INFINITY;
 
@@ -77,15 +77,11 @@ export class SnapshotReceiver {
     this.#node = node;
   }
 
-  /**
-   * Enters a newer view, whose primary may continue the same transfer. `promisedSeqno` is this learner's promise in it,
-   * or 0.
-   */
+  /** Enters a newer view, whose primary may continue the transfer. `promisedSeqno` is as in `#promisedSeqno`. */
   follow(view: View, promisedSeqno: number): void {
-    // The snapshot for a repair was taken on request. A new primary has no snapshot that recent, and must be asked for
-    // one.
+    // The old primary took the repair's snapshot on request. The new primary lacks it, and must be asked again.
     if (view.primary !== this.#primary && this.#receiving?.isRepair === true) this.giveUp();
-    // The new primary may have this node's code, so that one more repair lasts.
+    // The new primary may run the same code as this node, so a repair may now last. Skip the back-off.
     if (view.primary !== this.#primary && this.#node.results.isOfEdit) this.#nextRepairAt = Number.NEGATIVE_INFINITY;
     this.#vid = view.vid;
     this.#primary = view.primary;
@@ -120,7 +116,7 @@ export class SnapshotReceiver {
 
   onOffer({ at, chunks }: SnapshotOffer, now: number): void {
     if (at.seqno < this.#promisedSeqno || chunks < 1 || this.#receiving?.installing === true) return;
-    // Each newer snapshot would need the same rebuild, which might then never end.
+    // Ignore offers during an index rebuild. Restarting it for each newer snapshot might never finish.
     if (now < this.#notBefore || this.#receiving?.isRebuilding === true) return;
     const { info: begun } = this.#receiving ?? {};
     // A different chunk count means that the state was split differently, so the chunks of the two cannot be mixed.
@@ -219,8 +215,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * The primary sends entries, so the log needs no snapshot. Returns `false` if one is being installed, and the entries
-   * must be dropped.
+   * Called when entries arrive, which makes a catch-up snapshot unnecessary. Returns `false` if a snapshot is already
+   * being installed, in which case the caller must drop the entries.
    */
   yieldToLog(): boolean {
     if (this.#receiving?.isRepair === true) return true;
@@ -242,7 +238,7 @@ export class SnapshotReceiver {
     this.#node.output.push({ type: "dropReception" });
   }
 
-  /** The snapshot is durable and replaces the state. Returns `undefined` if it was not the one being received. */
+  /** Replaces the state with the durable snapshot at `at`. Returns `undefined` if it is not the expected snapshot. */
   finish(at: Viewstamp, now: number): { readonly isRepair: boolean } | undefined {
     const receiving = this.#receiving;
     if (receiving === undefined || !sameViewstamp(receiving.info.at, at)) return undefined;
@@ -258,7 +254,7 @@ export class SnapshotReceiver {
     return receiving;
   }
 
-  /** Each repair costs the primary a snapshot, and the cause of the divergence may still be there. */
+  /** Backs off between repairs. Each costs the primary a snapshot, and the cause of the divergence may persist. */
   #paceRepairs(now: number): void {
     const { options } = this.#node;
     if (now - this.#nextRepairAt > timeout(options, "forgetRepairs")) this.#repairs = 0;
@@ -279,8 +275,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Asks from the last stored chunk, not the last received. Otherwise a slow disk would leave the whole snapshot queued
-   * in memory.
+   * Requests the chunks after the last chunk stored, not the last received. Otherwise a slow disk would leave the whole
+   * snapshot queued in memory.
    */
   #want(receiving: Receiving): void {
     const { output, config } = this.#node;

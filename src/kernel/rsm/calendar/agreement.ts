@@ -1,7 +1,7 @@
 /**
  * Decides whether the cluster's date needs a correction, given readings of the nodes' wall clocks. The replicated state
- * has the date, or *calendar*, as an offset from its own clock. It moves only if a majority of the clocks agree that it
- * is wrong, so one bad clock cannot move it (docs/internals/replication.md#calendar-time).
+ * stores the date, or *calendar*, as an offset from its own clock. The date moves only if a majority of the clocks
+ * agree that it is wrong, so one bad clock cannot move it (docs/internals/replication.md#calendar-time).
  * @module
  */
 
@@ -11,15 +11,13 @@ export const AGREEMENT_MS = 2000;
 /** A smaller error of the calendar is left alone, so that jitter writes no log entries. */
 export const TOLERANCE_MS = 100;
 
-/**
- * One node's estimate of a value, such as the calendar's offset. That node's exact value is within `errorMs` of `ms`.
- */
+/** One node's estimate of a value, such as the calendar's offset. The exact value is within `errorMs` of `ms`. */
 export interface Reading {
   readonly ms: number;
   readonly errorMs: number;
 }
 
-/** Each group of `quorum` neighbouring readings that agree, in ascending order. */
+/** Returns every group of `quorum` adjacent readings that agree, in ascending order. */
 export function agreeingGroups(readings: readonly Reading[], quorum: number): (readonly Reading[])[] {
   const sorted = [...readings].sort((a, b) => a.ms - b.ms);
   return sorted

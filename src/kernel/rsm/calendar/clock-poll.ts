@@ -76,10 +76,7 @@ export class ClockPoll {
     );
   }
 
-  /**
-   * The offset to append now, if new readings call for one. The view must be active, with no other offset waiting in
-   * the log.
-   */
+  /** Returns the offset to log if new readings need one. The view must be active, with no other offset pending. */
   takeCorrection(now: number): number | undefined {
     const { state } = this.#node;
     if (!this.#hasNewSamples || !hasFeature(state.versions, "calendarTime")) return undefined;
@@ -91,8 +88,8 @@ export class ClockPoll {
   }
 
   /**
-   * The offset for `Date.now()` in a cluster that has no date and whose clocks disagree: that of the middle clock. A
-   * handler cannot wait for the date, because only some replicas may read it.
+   * Returns the median clock's offset, for `Date.now()` in a cluster that has no date and whose clocks disagree. A
+   * handler cannot wait for the date instead, because it may call `Date.now()` on some replicas only.
    */
   guess(now: number): number | undefined {
     const { state, versions, log } = this.#node;
@@ -137,10 +134,7 @@ export class ClockPoll {
     return build.calendarVersions.some(({ name }) => !build.passive.includes(name) || versionOf(versions, name) > 0);
   }
 
-  /**
-   * Every member has promised to support the feature before its upgrade entry is appended, so that entry need not be
-   * executed.
-   */
+  /** True if clocks are polled. An appended upgrade is enough, because every member has promised to support it. */
   get #isEnabled(): boolean {
     if (this.#node.state.machine.downtime === "dated") return true;
     return this.#needsDate && this.#node.versions.hasFeatureAt(this.#node.log.end, "calendarTime");

@@ -1,7 +1,7 @@
 /**
  * Estimates from the date how long the whole cluster was down, so that the TTLs of keys count that time
- * (docs/internals/replication.md#downtime). The cluster's own clock stops in an outage while the date goes on, so the
- * offset between them grows. That growth is the *rise*. It counts only at the start of a view, because a later one
+ * (docs/internals/replication.md#downtime). The cluster's own clock stops in an outage while the date advances, so the
+ * offset between them grows. That growth is the *rise*. It counts only at the start of a view, because a later rise
  * would also shorten the TTLs of keys that were written after the outage.
  *
  * Setting the date causes a rise too. So the caller caps the outage by the host's uptime, where it can. Otherwise, a
@@ -17,8 +17,8 @@ const MARGIN_MS = AGREEMENT_MS + TOLERANCE_MS;
 const MAX_SETBACKS = 8;
 
 /**
- * For each time that the date was set back and has not returned, how far it now is behind where it was. In descending
- * order. Nothing shows whether the date was wrong before such a step or after it.
+ * For each backward step of the date that has not been undone, how far the date is still behind, in descending order.
+ * It is unknown whether the date was wrong before the step or after it.
  */
 export type Setbacks = readonly number[];
 
@@ -28,16 +28,16 @@ export function outageIn(riseMs: number): number {
 }
 
 /**
- * The same for a date that may be returning from a setback, which is no outage. What is left of the rise may have
- * passed before the setback was seen, and so before the newest keys were written. It counts only if it exceeds the
- * setback, or a small step would hide an outage of any length.
+ * Like `outageIn`, but a rise that undoes a setback is not an outage. The rest of the rise may have passed before the
+ * setback was seen, and so before the newest keys were written; it therefore counts only if it exceeds the setback.
+ * Never counting it would let a small setback hide an outage of any length.
  */
 export function outageDespite(setbacks: Setbacks, riseMs: number): number {
   const returnMs = returnIn(setbacks, riseMs);
   return riseMs > 2 * returnMs ? outageIn(riseMs - returnMs) : 0;
 }
 
-/** A rise that reaches no setback leaves them all, so a date that was far ahead once hides no later outage. */
+/** Returns the setbacks after this rise. A rise that is too small to undo a setback changes nothing. */
 export function setbacksAfter(setbacks: Setbacks, riseMs: number): Setbacks {
   const isSetback = riseMs < -MARGIN_MS;
   const stepMs = isSetback ? riseMs : returnIn(setbacks, riseMs);

@@ -13,9 +13,7 @@ export class WallClock {
     this.#clock = clock;
   }
 
-  /**
-   * The wall time minus the monotonic time; `undefined` before the first tick. It changes when the wall clock is set.
-   */
+  /** Wall time minus monotonic time; `undefined` before the first tick. It changes when the wall clock is set. */
   get skewMs(): number | undefined {
     return this.#skewMs;
   }
@@ -24,9 +22,7 @@ export class WallClock {
     this.#skewMs = wallNow - this.monotonic(now);
   }
 
-  /**
-   * The monotonic time in whole milliseconds. Unlike `now`, it includes this process's pauses, as the wall time does.
-   */
+  /** The monotonic time in whole milliseconds. Unlike `now`, it includes this process's pauses. */
   monotonic(now: number): number {
     return Math.floor(this.#clock.monotonic(now));
   }

@@ -53,9 +53,7 @@ export class LogDurability {
     return now - (this.#issued[0]?.at ?? now);
   }
 
-  /**
-   * How long the disk has had work and finished none. A write's age would also count the sync that it queued behind.
-   */
+  /** How long the disk has had work but completed none. Unlike `waitedMs`, this excludes waiting for earlier syncs. */
   stalledMs(now: number): number {
     return Math.min(this.waitedMs(now), now - this.#finishedAt);
   }

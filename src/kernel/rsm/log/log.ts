@@ -25,7 +25,7 @@ export class Log {
   readonly #entries: PagedList<Entry | PackedEntries>;
   /** The entries through this seqno have been considered for packing. */
   #packedThrough = 0;
-  /** Ascending in both fields; covers the entries after `base`. */
+  /** Ascending by both `vid` and `lastSeqno`. Covers the entries after `base`. */
   #spans: OpenSpan[];
 
   /** Does not visit every entry, because a log can be very long. */
@@ -83,13 +83,13 @@ export class Log {
     return stored instanceof PackedEntries ? stored.entry(seqno) : stored;
   }
 
-  /** The entries through `seqno` will rarely be read again, so they are stored compactly. Nothing else changes. */
+  /** Stores executed entries through `seqno` compactly, one full pack at a time. The log's contents do not change. */
   packThrough(seqno: number): void {
     const first = Math.max(this.#packedThrough, this.#base.seqno) + 1;
     const last = first + PACK_ENTRIES - 1;
     if (last > seqno) return;
     this.#packedThrough = last;
-    // The entries that a start has read come first and are compact already. Packing would decode them again.
+    // Entries loaded at startup come first and are already compact. Packing them would decode them again.
     if (this.entry(last) instanceof LazyEntry) return;
     const encoded: Uint8Array[] = [];
     for (let at = first; at <= last; at++) encoded.push(this.entry(at).bytes);
@@ -98,8 +98,8 @@ export class Log {
   }
 
   /**
-   * The entries from `seqno` on, up to `maxBytes`. The first is included even if it is larger. An entry of `loneBytes`
-   * or more comes by itself.
+   * Returns the entries from `seqno` on, up to `maxBytes` but at least one. An entry of `loneBytes` or more is returned
+   * alone.
    */
   slice(seqno: number, maxBytes: number, loneBytes: number = Number.POSITIVE_INFINITY): Entry[] {
     const taken: Entry[] = [];
@@ -153,8 +153,9 @@ export class Log {
   }
 
   /**
-   * The last viewstamp that this log shares with a log of the given shape. Two logs that share a viewstamp agree on
-   * everything before it. Only one primary appends in a view, so spans of the same view begin at the same seqno.
+   * The last viewstamp that this log shares with a log that has the given base and spans. Two logs that share a
+   * viewstamp agree on everything before it. Only one primary appends in a view, so spans of the same view begin at the
+   * same seqno.
    */
   lastCommon(base: Viewstamp, spans: readonly Span[]): Viewstamp | undefined {
     for (let index = spans.length - 1; index >= 0; index--) {

@@ -7,10 +7,10 @@
 import { readEntry } from "../../protocol/codec/entry-codec.ts";
 import type { Entry } from "../../protocol/entry.ts";
 
-/** Few enough that the entries are usually packed before a collection has moved them. */
+/** Entries per pack. Small enough that entries are usually packed before the garbage collector has moved them. */
 export const PACK_ENTRIES: number = 64;
 
-/** Beyond this the objects are a small part of the memory, and copying would cost more than it saves. */
+/** In a larger pack the object overhead is a small part of the memory, so copying would cost more than it saves. */
 const MAX_PACK_BYTES = 128 * 1024;
 
 export class PackedEntries {

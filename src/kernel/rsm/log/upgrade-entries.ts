@@ -1,6 +1,6 @@
 /**
- * Indexes the log's `upgrade` entries, which switch the cluster to new versions of its state machines. With it, a node
- * can tell which versions apply at any log index without scanning the log.
+ * Indexes the log's `upgrade` entries, which switch the cluster to new versions of its state machines. With this index,
+ * a node can tell which versions apply at any log index without scanning the log.
  * @module
  */
 
@@ -47,7 +47,7 @@ export class UpgradeEntries {
 
   /**
    * Whether an upgrade after `seqno` was executed and failed. The entry does not record that, so it is inferred from
-   * the versions that ran next. `running` are the versions after `applied`.
+   * the versions that ran next. `running` gives the versions in effect after entry `applied`.
    */
   hasFailedAfter(seqno: number, applied: number, running: readonly MachineVersion[]): boolean {
     return this.#all.some(
@@ -56,7 +56,7 @@ export class UpgradeEntries {
     );
   }
 
-  /** The versions after `seqno`, given the versions `running` after `applied`. */
+  /** Returns the versions in effect after entry `seqno`, given that `running` are in effect after entry `applied`. */
   versionsAfter(seqno: number, applied: number, running: readonly MachineVersion[]): readonly MachineVersion[] {
     if (seqno < applied) {
       const next = this.#all.find((one) => one.seqno > seqno && one.seqno <= applied);

@@ -15,10 +15,7 @@ type Change = Extract<ClientMessage, { type: "change" }>;
 const MAX_INVITED = 100;
 const MAX_BARRED = 1000;
 
-/**
- * Restarted on an empty directory, a node that lists only itself would bootstrap a second cluster beside the added
- * nodes.
- */
+/** If a node that lists only itself lost its data, it would bootstrap a second cluster beside the added nodes. */
 const ALONE =
   "the primary was started with only itself in its cluster list; restart it with the full list, and start the new nodes on empty directories";
 
@@ -41,7 +38,7 @@ export class MembershipChanges {
     const { config, output, options } = this.#node;
     const view = config.view as View;
     const change = changeOf(message);
-    // While this view may be outdated, it cannot even show that the change is already done.
+    // Check this first, because an outdated view cannot even prove that the change is already done.
     const uncertainty = this.#whyUncertain(now);
     if (uncertainty !== undefined) return this.#node.output.decline(client, message.xid, "BUSY", uncertainty);
     if (isDone(view, change)) {
@@ -109,8 +106,8 @@ export class MembershipChanges {
   }
 
   /**
-   * The running learners without which a removal would leave too few members. The client retries until they are
-   * admitted. Slow ones count too, or a cluster could never move to distant machines.
+   * Returns the live learners that must be admitted before this removal leaves enough members. The client retries until
+   * then. Slow learners count too; otherwise a cluster could never move to distant hosts.
    */
   #awaitedLearners(view: View, { action, id }: OperatorChange, now: number): NodeId[] {
     if (action !== "remove") return [];

@@ -63,7 +63,7 @@ export class Admission {
       learner.isSentThrough(log.end) &&
       (learner.inFlight.bytes <= options.maxInvokeBytes ||
         learner.inFlight.drainMs <= timeout(options, "admissionDrain")) &&
-      // Only a tick begins an admission, so an acknowledgement must count as recent until the next one.
+      // Only a tick starts an admission, so an acknowledgement must count as recent until the next tick.
       learner.isResponsive(now, Math.max(options.heartbeatMs, this.#tickGapMs)) &&
       (isNeeded || this.#isWarmedUp(learner, now)) &&
       config.removals.isAdmissionDue(learner.peer, now, isNeeded) &&

@@ -1,7 +1,7 @@
 /**
  * Delays the primary's answers to clients while some member runs different code for a machine, as in a rolling deploy.
- * An answer leaves once those members have the hash of the primary's results, so that a successor can tell whether its
- * state matches what clients were told. Answers leave in their original order.
+ * An answer is sent once those members have the hash of the primary's results, so that a successor can tell whether its
+ * state matches what clients were told. Answers keep their order.
  * @module
  */
 import type { ServerMessage } from "../../protocol/client-messages.ts";
@@ -10,7 +10,7 @@ import type { Effect } from "../events.ts";
 
 type Answer = Extract<Effect, { readonly type: "answer" }>;
 
-/** A member that hears nothing commits nothing either, so only reads can pile up. They must not fill the memory. */
+/** An unresponsive member blocks commits, so only read answers pile up. At this many, all are sent anyway. */
 const MAX_DELAYED = 20_000;
 
 const VIEW_CHANGE = { code: "BUSY", outcomeUnknown: true, text: "a view change is in progress" } as const;
@@ -40,7 +40,7 @@ export class DelayedAnswers {
     if (this.#delayed.length > 0) this.#release(this.#delayed.findLastIndex((one) => one.seqno <= seqno) + 1);
   }
 
-  /** The view has ended, and the next primary may compute other results. So the clients must ask again. */
+  /** Called when the view ends. The next primary may compute different results, so the clients must ask again. */
   refuseAll(): void {
     const { output } = this.#node;
     output.delaysAnswer = undefined;
@@ -53,7 +53,7 @@ export class DelayedAnswers {
   }
 }
 
-/** The next view sends a session's outstanding notices again. */
+/** Returns what to send instead of a delayed answer. Notices are dropped, because the next view resends them. */
 function refusalsOf(message: ServerMessage): readonly ServerMessage[] {
   const declined = (xid: number): ServerMessage => ({ type: "declined", xid, ...VIEW_CHANGE, outcomeUnknown: false });
   switch (message.type) {

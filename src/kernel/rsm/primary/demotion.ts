@@ -38,7 +38,7 @@ export class Demotion {
     const { suspicions } = this.#node.config;
     const { members } = this.#view;
     if (slow.length === 0 || members.some((member) => suspicions.reason(member, now) !== undefined)) return [];
-    // If the slow member were the last one with an older build, its removal would trigger the upgrade.
+    // Remove no node during a rolling upgrade: removing the last member with an older build would trigger the switch.
     const areBuildsKnown = this.#backups().every(({ connection }) => connection.supported !== undefined);
     if (!areBuildsKnown || this.hasOtherBuild()) return [];
     return slow.slice(0, Math.max(0, members.length - suspicions.minMembers));
@@ -61,7 +61,7 @@ export class Demotion {
     output.send(fastest.id, { type: "slow", vid: this.#view.vid, ackMs, majorityMs }, config.viewWrite);
   }
 
-  /** Whether a backup offers other machine versions than this node, as during a rolling upgrade. */
+  /** Whether a backup offers different machine versions from this node, as during a rolling upgrade. */
   hasOtherBuild(): boolean {
     const own = JSON.stringify(this.#node.readiness.hold.allowed);
     return this.#backups().some(

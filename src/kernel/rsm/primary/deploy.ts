@@ -1,10 +1,10 @@
 /**
  * Protects clients during a rolling deploy in which a machine's handlers were edited
  * (docs/internals/machines.md#editing-in-place). Until the cluster switches to the new version, an updated node *stands
- * in*: it runs the old version with the new code, and so may compute other results than the old nodes.
+ * in*: it runs the old version with the new code, and so may compute different results from the old nodes.
  *
- * The primary therefore delays each answer until every member with other code has the hash of the primary's results. If
- * such a member takes over, it can tell whether its state matches what clients were told.
+ * The primary therefore delays each answer until every member with different code has the hash of the primary's
+ * results. If such a member takes over, it can tell whether its state matches what clients were told.
  * @module
  */
 import { standingIn } from "../../protocol/machine-versions.ts";
@@ -17,7 +17,7 @@ import type { Repairs } from "./repairs.ts";
 
 type Dependencies = Uses<"log" | "state" | "results" | "snapshots">;
 
-/** Whether a backup has the served state, is getting it, or has yet to answer. */
+/** The progress of a handover: a backup has the primary's state, is receiving it, or has not answered yet. */
 export type Handing = "done" | "moving" | "waiting";
 
 const NONE: readonly never[] = [];
@@ -31,7 +31,7 @@ export class Deploy {
   #edited: readonly string[] = NONE;
   #isStopping = false;
   #asked = { seqno: -1, at: Number.NEGATIVE_INFINITY };
-  /** While the state is handed over: the machines that no entry after `seqno` may change. */
+  /** Set during a handover: the machines that no entry after `seqno` may change. */
   #pause: { readonly seqno: number; readonly machines: readonly string[] } | undefined;
 
   constructor(node: Dependencies, led: LedView, repairs: Repairs) {
@@ -63,7 +63,7 @@ export class Deploy {
     return this.#older.find(({ isDiverged }) => isDiverged === false);
   }
 
-  /** Tells the members with other code the newest result. */
+  /** Sends the hash of the newest results to the members that run different code. */
   announce(now: number): void {
     const { state, results, options } = this.#node;
     if (!this.#led.isActive || this.#edited.length === 0) return;
@@ -76,7 +76,7 @@ export class Deploy {
         this.#led.send(peer.id, results.message(this.#led.view.vid, seqno));
   }
 
-  /** Before this primary stops, a member must have the served state, or code that computes it. */
+  /** Returns `done` once this primary may stop, which needs a member with the same state or the same code. */
   beforeStop(now: number): Handing {
     this.#isStopping = true;
     const members = this.#available;
@@ -86,8 +86,8 @@ export class Deploy {
   }
 
   /**
-   * Pauses the edited machines until one of these members has confirmed its results. A member that differs gets a
-   * snapshot. The other machines keep serving, so a large state costs no session and no lock.
+   * Pauses the edited machines until one of these members has confirmed its results. A diverged member gets a snapshot.
+   * The other machines keep serving, so no session or lock expires during a long transfer.
    */
   #handTo(members: readonly Progress[], now: number): Handing {
     const { log, snapshots } = this.#node;
@@ -98,7 +98,7 @@ export class Deploy {
     return snapshots.policy.isSaving || isSending.includes(true) ? "moving" : "waiting";
   }
 
-  /** An active primary that stands in leads only until a member with the old code has its results. */
+  /** If this primary stands in, returns a member with the old code to hand over to, once their results match. */
   successor(now: number): Progress | undefined {
     if (this.#isStopping) return undefined;
     const older = this.#older;
@@ -115,7 +115,7 @@ export class Deploy {
     if (this.#led.isActive) this.#answers.heardThrough(Math.min(...this.#others.map((one) => one.heardThrough)));
   }
 
-  /** The members whose code may compute other results than this node's. */
+  /** The members whose code may compute different results from this node's code. */
   get #others(): Progress[] {
     return [...this.#led.followers.values()].filter((one) => !one.isLearner && this.#mayDiffer(one));
   }

@@ -27,7 +27,7 @@ export class Heartbeats {
   /** Calls `onInterval` for each follower whose regular heartbeat was due, right after that heartbeat. */
   tick(now: number, impaired: boolean, onInterval: (progress: Progress) => void): void {
     const { clock, log, options } = this.#node;
-    // `now` leaves out this node's pauses, but its followers count them as silence.
+    // Send at once after a pause of this process: `now` excludes the pause, but the followers count it as silence.
     const wasPaused = clock.pausedMs > this.#pausedMs;
     this.#pausedMs = clock.pausedMs;
     for (const progress of this.#led.followers.values()) {
@@ -53,7 +53,7 @@ export class Heartbeats {
     for (const progress of this.#led.followers.values()) this.#sendTo(progress, now, false);
   }
 
-  /** The `results` message is repeated until the view is active. */
+  /** Sends `results` once per connection, and with every heartbeat until the view is active. */
   sendResultsIfDue(progress: Progress): void {
     if (this.#led.isActive && progress.connection.hasSentResults) return;
     progress.connection.hasSentResults = true;

@@ -5,11 +5,11 @@
  */
 
 interface Batch {
-  /** The seqno of its last entry. */
+  /** The seqno of the batch's last entry. */
   readonly seqno: number;
   readonly bytes: number;
   readonly sentAt: number;
-  /** The bytes in flight when it was sent, its own included. */
+  /** The bytes in flight when the batch was sent, including the batch. */
   readonly queuedBytes: number;
 }
 
@@ -26,7 +26,7 @@ export class InFlight {
     return this.#batches.length === 0;
   }
 
-  /** How long the follower will need for these bytes, at the speed of its last acknowledgement. */
+  /** How long the follower will need for the bytes in flight, at the speed of its last acknowledgement. */
   get drainMs(): number {
     return this.#bytes === 0 ? 0 : this.#bytes * this.#msPerByte;
   }

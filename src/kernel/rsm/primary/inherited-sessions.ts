@@ -14,11 +14,11 @@ export class InheritedSessions {
   /** The sessions that the unexecuted part of the log ends, by the seqno of their `open` entry. */
   readonly #ending: Set<number> = new Set();
 
-  /** Valid until the next entry is appended. */
+  /** The object is valid only until the next entry is appended. */
   constructor(node: Dependencies) {
     this.#node = node;
     for (let seqno = node.state.appliedSeqno + 1; seqno <= node.log.end; seqno++) {
-      // Reading `session` decodes a stored entry. Decoding them all would silence this primary until it is replaced.
+      // Check `kind` first: reading `session` decodes the entry, and decoding all entries could cause a failover.
       const entry = node.log.entry(seqno);
       if (entry.kind === "end") this.#ending.add(entry.session.seqno);
     }

@@ -1,8 +1,8 @@
 /**
  * Stops the old code from silently dropping a new input field during a rolling deploy
  * (docs/internals/machines.md#editing-in-place). If the primary's schema ignores a field of a call, the field is either
- * new or unknown to every version, and a client without the machine's definition cannot say which. So the primary asks
- * a member that has the new code, and the client repeats the call meanwhile.
+ * new or unknown to every version. A client without the machine's definition cannot tell which. So the primary asks a
+ * member that has the new code, and the client retries meanwhile.
  * @module
  */
 import { calleeOf } from "../../protocol/calls.ts";
@@ -17,18 +17,18 @@ import { unwrapped } from "../upgrade/awaited.ts";
 import type { LedView } from "./led-view.ts";
 import type { Progress } from "./progress.ts";
 
-/** What a question counts beside its call, so that the number of small ones has a bound too. */
+/** Added to the size of each `askInput`, so that the byte limit also bounds the number of small requests. */
 const QUESTION_BYTES = 256;
 
-/** The edited definitions for which a call was written: its client's own, or one that reads more of its input. */
+/** The edited versions that a call was written for. `unknown` while the primary waits for a member's answer. */
 export type WrittenFor = readonly MachineVersion[] | undefined | "unknown";
 
 export class InputCheck {
   readonly #node: Uses<"state">;
   readonly #led: LedView;
-  /** The members that stand in, and can answer. */
+  /** Returns the reachable members that run edited code. */
   readonly #members: () => readonly Progress[];
-  /** By the digest of a call. All are forgotten after `suspectMs`, which also repeats a question that was lost. */
+  /** Keyed by a checksum of the call. Cleared every `suspectMs`, so a lost `askInput` is sent again. */
   readonly #verdicts: Map<string, "asked" | "reads" | "ignores"> = new Map();
   #forgetsAt = 0;
   #askedBytes = 0;

@@ -1,6 +1,6 @@
 /**
  * Manages the primary's *learners*: nodes outside the view that copy the log in order to become members. It decides
- * which nodes may be learners, when a silent one is forgotten, and which one is admitted next. `admission.ts` performs
+ * which nodes may be learners, when a silent learner is forgotten, and which is admitted next. `admission.ts` performs
  * the admission.
  * @module
  */

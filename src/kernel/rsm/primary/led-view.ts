@@ -44,13 +44,13 @@ export class LedView {
     return this.phase === "active";
   }
 
-  /** `undefined` for another incarnation of a follower, which has none of the follower's data. */
+  /** Returns `undefined` if `peer` is not a follower, or is a different incarnation of a follower. */
   progressOf(peer: Identity): Progress | undefined {
     const progress = this.followers.get(peer.id);
     return progress !== undefined && sameIdentity(progress.peer, peer) ? progress : undefined;
   }
 
-  /** No message of a view leaves before that view is durable. */
+  /** Sends the message once the view is durable. */
   send(to: NodeId, message: PeerMessage): void {
     this.#node.output.send(to, message, this.#node.config.viewWrite);
   }

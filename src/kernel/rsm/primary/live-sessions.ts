@@ -17,15 +17,15 @@ export class LiveSession {
   lastContactAt: number;
   /** The number of the session's last request in the log, executed or not. */
   lastAppended: number;
-  /** The last number that earlier views have executed. */
+  /** The number of the last request that was executed in an earlier view. */
   readonly lastOfEarlierViews: number;
   /** The session's `end` entry has been appended, so no further keep-alive is confirmed. */
   ending = false;
-  /** The seqno of its last command in this view. */
+  /** The seqno of the session's last command in this view. */
   lastCommandAt = 0;
-  /** The same for machines that do not count their memory. */
+  /** Like `lastCommandAt`, but only for commands to machines that do not count their own memory. */
   lastUncountedAt = 0;
-  /** The numbers that were refused with `QUOTA_EXCEEDED` and are not yet filled by a skip. */
+  /** The request numbers that were refused with `QUOTA_EXCEEDED`, until the client sends a `skip` for them. */
   overQuota: Set<number> | undefined;
 
   constructor(session: Session, now: number) {
@@ -37,15 +37,15 @@ export class LiveSession {
 }
 
 /**
- * The shortest interval between scans that need several slices. Expiring a session late is safe, because its client
- * stops trusting it on time.
+ * The shortest interval between scans that need several slices. Expiring a session late is safe, because the client
+ * stops relying on the session when its TTL ends.
  */
 const MIN_SCAN_INTERVAL_MS = 250;
 
 export class LiveSessions {
   /** The sessions that one call of `nextOverdue` visits. */
   readonly #sliceSessions: number;
-  /** By the seqno of the `open` entry. It has only the sessions that were used since the activation. */
+  /** Keyed by the seqno of the `open` entry. Contains only the sessions used since the view became active. */
   readonly #bySeqno: VersionedMap<number, LiveSession> = new VersionedMap();
   readonly #byClient: Map<number, Set<LiveSession>> = new Map();
   /** Every session of the replicated state. */

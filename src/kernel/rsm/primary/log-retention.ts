@@ -3,7 +3,7 @@
  * would restart the learner's transfer, or compact the entries that the learner needs next.
  *
  * With these bounds, a learner that receives 1.5 times as fast as the cluster writes is admitted, whatever the size of
- * the state. A slower one keeps restarting its transfer, and `status` says so.
+ * the state. A slower learner keeps restarting its transfer, which `status` reports.
  * @module
  */
 
@@ -25,8 +25,8 @@ const RETAINED_SNAPSHOT_INTERVALS = 4;
 const RETAINED_PER_LOADED_BYTE = 2;
 
 /**
- * Extends the retention while a learner or a repair needs the log, and returns whether it is retained. The growth is bounded,
- * because a learner that receives more slowly than the cluster writes would never catch up.
+ * Extends the retention while a learner or a repair needs the log, and returns whether it is retained. The growth is
+ * bounded, because a learner that receives more slowly than the cluster writes would never catch up.
  */
 export function renewLogRetention(
   node: Dependencies,

@@ -21,7 +21,7 @@ import { UnmeasuredCommands } from "./unmeasured-commands.ts";
 
 type Dependencies = Uses<"state" | "meter" | "log">;
 
-/** The expected size of a reply rises at once and falls by this factor with each smaller one. */
+/** The expected reply size jumps up to any larger reply, and decays by this factor with each smaller reply. */
 const REPLY_DECAY = 15 / 16;
 
 interface PendingCommand {
@@ -36,8 +36,8 @@ export interface Refusal {
 }
 
 /**
- * A command may be appended, and counts toward this kind's part of the quota. It is `UNLIMITED` if it uses no quota, or
- * if the state is far from the quota.
+ * The kind of quota that an admitted command is charged to. It is `UNLIMITED` if the command uses no quota, or if the
+ * state is far below the quota.
  */
 export type Admission = Demand["kind"];
 
@@ -66,14 +66,14 @@ export class MemoryLimits {
   readonly #node: Dependencies;
   /** The commands that are appended and not yet executed. */
   readonly #pending = { commands: 0, bytes: 0 };
-  /** The memory that each of them is expected to add, in the order of the log. */
+  /** The memory that each pending command is expected to add, in log order. */
   readonly #inputs: Queue<PendingCommand> = new Queue();
   /** The first command that this view appended. `#inputs` does not cover earlier ones. */
   #firstSeqno: number | undefined;
   #expectedReplyBytes = 0;
   readonly #admitter: Admitter;
   #now = 0;
-  /** Listing the uses visits every queue, so refusals share the list while the usage stays the same. */
+  /** Listing the memory uses is expensive, so the list is cached until the usage changes. */
   #uses: { readonly usage: Usage | undefined; readonly list: readonly MemoryUse[] } = { usage: undefined, list: [] };
   readonly #unmeasured: Partial<Record<Admission, UnmeasuredCommands>> = {};
 
@@ -91,8 +91,8 @@ export class MemoryLimits {
       return this.#quotaExceeded(request, this.#node.state.machine.access("command", request.body));
     const verdict = this.#sessionRefusal(live, request) ?? this.#checkMemory(live, request);
     if (!isRefusal(verdict) || verdict.code !== "QUOTA_EXCEEDED") return verdict;
-    // Each final refusal takes memory, so a session gets final refusals only for a bounded range of request numbers
-    // ahead.
+    // Each final refusal is remembered in `overQuota`. To bound that set, a request that is far ahead of the session's
+    // last appended request gets a temporary refusal instead.
     const { maxSessionReplies, maxPendingEntries } = this.#node.options;
     const share = Math.ceil(maxPendingEntries / this.#node.state.sessions.size);
     if (request.number - live.lastAppended > Math.min(maxSessionReplies, share)) return MEASURING;
@@ -128,7 +128,7 @@ export class MemoryLimits {
     this.#expectedReplyBytes = Math.max(reply?.length ?? 0, this.#expectedReplyBytes * REPLY_DECAY);
   }
 
-  /** A tick about memory that must be appended now. */
+  /** Returns the body of a `tick` entry that the quota policy wants appended now, if any. */
   takeTick(now: number): object | undefined {
     const usage = this.#node.meter.usage(this.#node.config.view);
     this.#now = now;
@@ -147,7 +147,7 @@ export class MemoryLimits {
     return isRefusal(verdict) || isExempt ? verdict : (overReplies ?? verdict);
   }
 
-  /** The usage, unless every command fits. */
+  /** Returns the usage, or `undefined` if the state is so far below the quota that any command fits. */
   #usageNearQuota({ body }: Request): Usage | undefined {
     const { meter, config } = this.#node;
     const usage = meter.usage(config.view);
@@ -156,7 +156,7 @@ export class MemoryLimits {
     return this.#admitter.isNear(body, usage, growth) ? usage : undefined;
   }
 
-  /** A command that does not fit waits. It is refused for good only if its kind has no free quota at all. */
+  /** A command that does not fit gets a temporary refusal. The refusal is final only if its kind has no free quota. */
   #checkQuota(live: LiveSession, request: Request, access: CallAccess, usage: Usage): Admission | Refusal {
     const { meter, config, state } = this.#node;
     const { body } = request;
@@ -166,26 +166,26 @@ export class MemoryLimits {
     if (demand.measurement === "first" && meter.usage(config.view) === undefined) return MEASURING;
     const decision = this.#admitter.decide(demand, this.#fits(demand, callee, usage), usage, this.#now);
     if (decision === "admit") return demand.kind;
-    // While there is free quota, only the estimate of the growth is in the way, and it may be too high. And the
-    // session's last command may have been a delete, so we measure before we refuse.
+    // While some quota is free, the growth estimate may simply be too high, so the client should retry. A final refusal
+    // also needs a current measurement, because the session's last command may have been a delete.
     const isCurrent = state.appliedSeqno >= live.lastCommandAt && meter.through >= live.lastUncountedAt;
     const isFinal = demand.free <= 0 && (decision === "refuse" || (decision === "measure" && isCurrent));
     return isFinal ? this.#quotaExceeded(request, access) : MEASURING;
   }
 
-  /** Whether the growth that is not measured yet leaves free quota. If it may not, the measurement is hurried. */
+  /** True if quota is still free after the estimated unmeasured growth. Requests a measurement if in doubt. */
   #fits(demand: Demand, callee: Callee | undefined, { quota }: Usage): boolean {
     const { meter, state } = this.#node;
     const { kind, free, reserveBytes, measurement, pendingWeight } = demand;
     if (pendingWeight !== undefined) return this.#pending.bytes * pendingWeight < free;
     const isCounted = callee?.isCounted === true;
     const own = this.#unmeasuredOf(kind);
-    // What a counted command adds is known once it is executed, so it waits only for pending commands.
+    // If the machine counts its own memory, a command's growth is known as soon as the command is executed.
     own.measured(isCounted && measurement !== "each" ? state.appliedSeqno : meter.through);
     if (this.#pending.bytes + (isCounted ? 0 : meter.growth) < free) return true;
     meter.hurry();
-    // Deletes and commands with a reserve go on during a measurement, so the growth assumed for all commands may never
-    // fall below the free quota. A command therefore waits only for those of its own kind.
+    // Deletes and commands with a reserve continue during a measurement, so the total estimated growth may never fall
+    // below the free quota. A command therefore waits only for unmeasured commands of its own kind.
     if (reserveBytes !== undefined) return own.growth(0) < Math.min(free, reserveBytes);
     return own.growth(meter.budgetOf(callee)) < Math.min(free, quota * OWN_SHARE);
   }
@@ -194,9 +194,7 @@ export class MemoryLimits {
     return (this.#unmeasured[kind] ??= new UnmeasuredCommands());
   }
 
-  /**
-   * The refusal is final only once the session's earlier commands are executed, because they may add or release items.
-   */
+  /** Checks the per-session limit. A refusal is final only after the session's earlier commands are executed. */
   #sessionRefusal({ session }: LiveSession, { body, number }: Request): Refusal | undefined {
     const { state, log } = this.#node;
     let free = state.machine.memory.freeInSession(body, session.id);
@@ -215,7 +213,7 @@ export class MemoryLimits {
     const usage = meter.knownUsage(config.view);
     if (this.#uses.usage !== usage) this.#uses = { usage, list: memory.uses() };
     const uses = this.#uses.list.filter((use) => isReadable(use, scope));
-    // A number for maxStateBytes would end the larger budget outside the heap.
+    // With an automatic quota, do not advise setting `maxStateBytes`: that would disable the larger off-heap budget.
     const isAutomatic = usage !== undefined && usage.outsideWeight < 1;
     const quota = isAutomatic ? "quota" : `quota of ${meter.quota(config.view)} bytes`;
     const cause = state.machine.memory.policy.adviceFor({ body, access, usage, quota, uses });
@@ -224,8 +222,9 @@ export class MemoryLimits {
   }
 
   /**
-   * Refuses only a session that has more than its share, so one that never acknowledges cannot block the others. The
-   * request's own acknowledgement counts, because the client has no other way to free memory.
+   * Checks the bound on retained replies. Only a session above its share is refused, so a session that never
+   * acknowledges cannot block the others. The request's own acknowledgement counts: a client cannot free memory
+   * otherwise.
    */
   #replyRefusal({ session, lastAppended }: LiveSession, { acknowledgedThrough }: Request): Refusal | undefined {
     const { maxRetainedReplyBytes: limit } = this.#node.options;

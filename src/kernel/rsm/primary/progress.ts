@@ -22,12 +22,12 @@ const MAX_PROBE_DOUBLINGS = 6;
 
 type ProgressState = "probing" | "snapshotting" | "replicating";
 
-/** What the primary knows only for the duration of one connection. The next one may reach a restarted process. */
+/** Per-connection state. It is reset on reconnect, because the new connection may reach a restarted process. */
 class FollowerConnection {
   isReplicating = false;
   /** The next seqno to send. Valid while `replicating`. */
   next = 0;
-  /** Each probe's answer is followed by one `invoke`, even an empty one, so that the follower acknowledges its log. */
+  /** Each probe's answer is followed by an `invoke`, possibly empty, so that the follower acknowledges its log. */
   isInvokeDue = false;
   /** When the first `invoke` was sent. */
   replicatingSince: number | undefined;
@@ -50,7 +50,7 @@ export class Progress {
   readonly peer: Identity;
   readonly isLearner: boolean;
   readonly inFlight: InFlight = new InFlight();
-  /** Only a learner's ever runs. A late `snapshotWant` can begin it while `replicating`, where no chunk is sent. */
+  /** Used only for learners. A late `snapshotWant` can start it while `replicating`, but then no chunk is sent. */
   readonly transfer: SnapshotTransfer;
   connection: FollowerConnection = new FollowerConnection();
   /** The address that a learner advertises. */
@@ -59,7 +59,7 @@ export class Progress {
   acked = -1;
   /** Whether the follower's last `results` message reported a divergence; `undefined` before the first. */
   isDiverged: boolean | undefined;
-  /** From that message too: its definitions with `since`, and the newest results that it has heard and has matched. */
+  /** Also from `results`: the follower's edited versions, and the last result seqnos that it received and matched. */
   edits: readonly EditedVersions[] = [];
   heardThrough = -1;
   matchedThrough = -1;
@@ -72,7 +72,7 @@ export class Progress {
   overdueSince: number | undefined;
   disconnectedSince: number | undefined;
   reprobedAt: number = Number.NEGATIVE_INFINITY;
-  /** When the follower last acknowledged an entry that it never had before. */
+  /** When the follower last advanced `acked`. */
   advancedAt: number = Number.NEGATIVE_INFINITY;
   #hasEverAnswered = false;
 
@@ -106,7 +106,7 @@ export class Progress {
     return this.acked >= 0 && (waitingSince === undefined || now - waitingSince < withinMs);
   }
 
-  /** Any state to `probing`: the connection was lost or replaced. */
+  /** Moves to `probing`, because the connection was lost or replaced. */
   resetConnection(): void {
     this.overdueSince ??= this.connection.waitingSince;
     this.transfer.interrupt();
@@ -140,7 +140,7 @@ export class Progress {
     return true;
   }
 
-  /** Any state to `replicating`: both logs agree on the entries before `next`. */
+  /** Moves to `replicating`. Both logs agree on the entries before `next`. */
   becomeReplicating(next: number): void {
     assert(next >= 1, "replication starts at an entry");
     this.transfer.abandon();
@@ -150,7 +150,7 @@ export class Progress {
     this.inFlight.clear();
   }
 
-  /** Leaves `replicating`. A member never needs a snapshot, so the offer only shows a member that it has lost data. */
+  /** Leaves `replicating`. A member never needs a snapshot, so for a member the offer means that it has lost data. */
   offerSnapshot(now: number): void {
     this.#stopReplicating();
     if (this.isLearner) this.transfer.start(now);
@@ -169,7 +169,7 @@ export class Progress {
     this.inFlight.clear();
   }
 
-  /** Any state to `probing`: the current snapshot is of no use to the follower. */
+  /** Moves to `probing`, because the follower cannot use the current snapshot. */
   abandonTransfer(): void {
     this.transfer.abandon();
     this.#stopReplicating();

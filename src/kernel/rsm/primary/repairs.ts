@@ -1,6 +1,6 @@
 /**
  * Repairs replicas whose state has diverged from the primary's, by sending them the primary's snapshot. Such a replica
- * goes on receiving log entries meanwhile, so each repair has a transfer of its own.
+ * keeps receiving log entries meanwhile, so each repair has a transfer of its own.
  * @module
  */
 import type { SnapshotWant } from "../../protocol/messages.ts";
@@ -13,9 +13,7 @@ type Dependencies = Uses<"log" | "state" | "snapshots">;
 
 export interface Repair {
   readonly transfer: SnapshotTransfer;
-  /**
-   * The commit index when the repair began. With a snapshot older than this, the replica might diverge again at once.
-   */
+  /** The commit index when the repair began. After an older snapshot the replica might diverge again at once. */
   readonly through: number;
 }
 
@@ -50,7 +48,7 @@ export class Repairs {
     }
   }
 
-  /** Repairs a follower without its request, which may be backing off. Returns whether chunks are moving. */
+  /** Starts a repair without waiting for the follower's request. Returns true if the transfer is making progress. */
   urge(follower: Progress, needs: number, now: number): boolean {
     const { snapshots, options } = this.#node;
     const { transfer } = this.#repairOf(follower);

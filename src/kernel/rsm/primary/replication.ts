@@ -23,10 +23,7 @@ interface Parts {
   readonly verdicts: Verdicts;
 }
 
-/**
- * An entry of this size is sent by itself. It then fills its frame, which the backup's state can keep in place of a
- * copy.
- */
+/** An entry this large is sent in its own frame, so that the backup can keep the frame instead of copying it. */
 const LONE_ENTRY_BYTES = 32 * 1024;
 
 /**
@@ -72,11 +69,11 @@ export class Replication {
     this.#repairs.end(id);
   }
 
-  /** A follower reports the shape of its log. The primary chooses between entries and a snapshot. */
+  /** Handles a follower's description of its log, and chooses between sending entries and sending a snapshot. */
   onProbeAnswer(from: Identity, message: Located, now: number): void {
     const progress = this.#led.progressOf(from);
     if (progress === undefined) return;
-    // Even a stale answer counts here, because it may be the only one that reports a change.
+    // Even a stale answer counts here, because it may be the only answer that reports new versions.
     progress.connection.supported = message.able;
     if (!progress.probeAnswered(now)) return;
     const { log, output, snapshots, state } = this.#node;
@@ -98,7 +95,7 @@ export class Replication {
     } else {
       progress.offerSnapshot(now);
     }
-    // A learner must know the served results before it executes any entry.
+    // A learner needs the primary's result hash before it executes any entry.
     if (progress.isLearner) this.#heartbeats.sendResultsIfDue(progress);
   }
 
@@ -135,7 +132,7 @@ export class Replication {
     transfer?.onChunkRead(at, index, bytes, now);
   }
 
-  /** A corrupt snapshot was replaced. The new one may have the same viewstamp but other chunks, so it is offered. */
+  /** Called when a corrupt snapshot was replaced. The new chunks may differ even at the same viewstamp. */
   restartTransfers(now: number): void {
     for (const { state, transfer } of this.#led.followers.values()) if (state === "snapshotting") transfer.start(now);
     for (const { transfer } of this.#repairs.all) if (transfer.isRunning) transfer.start(now);

@@ -21,14 +21,14 @@ export class Seeds {
     this.#append = append;
   }
 
-  /** Must run before the view appends any entry that runs a handler. */
+  /** Call before the view appends any entry that runs a handler. */
   log(now: number): void {
     if (!this.#isLogged) this.#isLogged = this.#logFor(this.#node.state.versions, now);
   }
 
   /**
-   * The switch's own migrations need the seed, and so do the commands that are appended before the switch is executed.
-   * `log` repeats the entry afterwards, because a learner of an older release may have executed this one.
+   * The upgrade's migrations need the seed, as do commands appended before the upgrade is executed. `log` appends the
+   * seed again after the upgrade, because a learner on an older release may have ignored this entry.
    */
   logBeforeUpgrade(to: readonly MachineVersion[], now: number): void {
     if (!this.#isLogged) this.#logFor(to, now);

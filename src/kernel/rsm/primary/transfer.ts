@@ -47,7 +47,7 @@ export class SnapshotTransfer {
   readonly #to: NodeId;
   readonly #onStart: (() => void) | undefined;
   #cursor: Cursor | undefined;
-  /** The cursor is that of an earlier connection, until the follower resumes or abandons the transfer. */
+  /** True if the cursor is from an earlier connection, and the transfer is not yet resumed or abandoned. */
   #isInterrupted = false;
 
   /** `onStart` is called each time that the transfer starts over. */
@@ -93,9 +93,9 @@ export class SnapshotTransfer {
   }
 
   /**
-   * The follower reports part of a snapshot. If that is still the newest, a transfer from an earlier connection
-   * resumes. On the same connection nothing is sent again, because the chunks may only be slow, and the follower asks
-   * again for lost ones.
+   * Called when the follower reports a partial snapshot. If it is still the newest snapshot, an interrupted transfer
+   * resumes. On the same connection nothing is resent: the chunks may just be slow, and the follower asks for lost
+   * chunks.
    */
   resume(position: Position, now: number): void {
     const snapshot = this.#node.snapshots.newest;
@@ -106,7 +106,7 @@ export class SnapshotTransfer {
     const cursor = this.#cursorAt(position.at);
     if (cursor !== undefined && !this.#isInterrupted) {
       cursor.reportedAt = now;
-      // The follower's requests travel on its own connection, and are lost if only that one breaks.
+      // The follower's requests use a separate connection, which may have broken and lost a request.
       if (position.next > cursor.wanted) this.onWant(position, now);
       return;
     }
@@ -142,7 +142,7 @@ export class SnapshotTransfer {
     const cursor = this.#cursorAt(at);
     if (cursor === undefined) return;
     if (bytes === undefined) {
-      // The snapshot is gone. Offer its successor if that is known; otherwise the follower's next request finds it.
+      // The snapshot is gone. Offer the newer snapshot if it is known; otherwise wait for the next request.
       if (!this.#isNewest(at)) this.start(now);
       return;
     }

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** A built-in command adds at most this much for its input (test/memory/growth.test.ts). */
+/** A built-in command adds at most `INPUT_COPIES` times its input plus `COMMAND_BYTES` (test/memory/growth.test.ts). */
 const INPUT_COPIES = 3;
 const COMMAND_BYTES = 1024;
 
@@ -25,7 +25,7 @@ export class UnmeasuredCommands {
     for (const { bytes } of covered) this.#bytes -= bytes;
   }
 
-  /** How much they may have added, if each adds `budget` beyond its input. */
+  /** Returns the bytes that the unmeasured commands may have added, if each adds `budget` beyond its input. */
   growth(budget: number): number {
     return this.#bytes + this.#commands.length * budget;
   }

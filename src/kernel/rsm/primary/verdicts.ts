@@ -1,7 +1,7 @@
 /**
  * Lets the primary judge whether each follower is healthy (docs/internals/view-change.md). A *verdict* is a reason why
  * it is not, such as `unreachable` or `slow`. Every write waits for every member, so a backup with a verdict is removed
- * from the view, and a joining node with one is not admitted, provided that enough members remain.
+ * from the view, and a learner with a verdict is not admitted, provided that enough members remain.
  * @module
  */
 import { timeout } from "../../config/timeouts.ts";
@@ -20,24 +20,24 @@ type Verdict =
   | "stalled"
   /** `Suspicions` has a reason, such as silence or a refused dial. Backups judge their primary by the same evidence. */
   | "suspected"
-  /** It owes an acknowledgement, and has sent nothing at all for far longer than is usual for it. */
+  /** An acknowledgement is outstanding, and the follower has been silent for far longer than usual. */
   | "paused"
-  /** It keeps taking several times as long as a majority. */
+  /** Its writes keep taking several times as long as the majority's writes. */
   | "slow";
 
 /** A backup may be silent for this many times its slowest recent acknowledgement. */
 const PACE_FACTOR = 3;
 
-/** The acknowledgements, in this view and on this connection, after which a backup's pace counts as known. */
+/** A backup's pace counts as known after this many acknowledgements in this view and on this connection. */
 const MIN_SAMPLES = 16;
 
 /**
- * The least speeds of a healthy node. A single late answer must be excused even by a slow link, because small entries
- * say nothing about bandwidth. A member that sustains no more than that under load is slow.
+ * The minimum speeds of a healthy node. One late answer is judged by the low link speed, because small entries say
+ * nothing about bandwidth. A member under load must exceed the sustained speeds, or it counts as slow.
  */
 const LEAST_SPEED = { linkBytesPerMs: 1000, sustainedBytesPerMs: 10_000, sustainedEntriesPerMs: 20 } as const;
 
-/** A tick that is late by more than this share of the shortest limit means that the primary itself was paused. */
+/** A tick that is late by more than this share of `#floorMs` means that the primary itself was paused. */
 const LATE_TICK = 0.23;
 
 export class Verdicts {
@@ -47,10 +47,7 @@ export class Verdicts {
   readonly #demotion: Demotion;
   /** The last tick at which a backup's silence had another explanation. Only later silence counts. */
   readonly #excusedAt: Map<NodeId, number> = new Map();
-  /**
-   * The shortest silence that counts as a pause. It spans two heartbeats, so that a running backup has had one to
-   * answer.
-   */
+  /** The shortest silence that counts as a pause. At least two heartbeats, so a live backup has had one to answer. */
   readonly #floorMs: number;
 
   constructor(node: Dependencies, view: View, progress: ReadonlyMap<NodeId, Progress>) {
@@ -62,7 +59,7 @@ export class Verdicts {
     this.#floorMs = Math.max(minSuspectMs, 2 * heartbeatMs);
   }
 
-  /** An entry that queues behind a sync waits for two. That is no stall if the primary's own disk is about as slow. */
+  /** How long an acknowledgement may take. At least two of the primary's own syncs, since an entry may wait for two. */
   get stallMs(): number {
     const { config, options } = this.#node;
     return Math.max(options.suspectMs, 2 * config.paces.of(config.self).lastMeanMs);
@@ -94,7 +91,7 @@ export class Verdicts {
     config.paces.of(peer).record(ms, now, isLearner);
     if (!isLearner) return;
     if (ms > this.stallMs + inFlight.bytes / LEAST_SPEED.linkBytesPerMs) config.removals.acknowledgedLate(peer, now);
-    // Entries that a probe has sent again look prompt, although they have waited for longer.
+    // Entries resent after a probe do not count: they look prompt, but have been waiting since the first send.
     const isFirstSending = seqno > acked && !inFlight.isEmpty && now - reprobedAt > options.suspectMs;
     if (isFirstSending && ms < timeout(options, "reprobe")) config.removals.acknowledgedInTime(peer, now);
   }
@@ -157,7 +154,7 @@ export class Verdicts {
     return limitMs < options.suspectMs && this.#silentMs(backup, now) >= limitMs;
   }
 
-  /** How long the backup has been silent, without an excuse, while it owed an acknowledgement. */
+  /** How long the backup has been silent while an acknowledgement was outstanding, since `#excusedAt` at most. */
   #silentMs({ peer, connection }: Progress, now: number): number {
     const { waitingSince = now } = connection;
     const owedMs = now - Math.max(waitingSince, this.#excusedAt.get(peer.id) ?? waitingSince);

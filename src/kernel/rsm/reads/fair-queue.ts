@@ -1,5 +1,5 @@
 /**
- * A queue that serves clients in round-robin order, so that a client with many requests cannot delay one with few.
+ * A queue that serves clients in round-robin order, so that a client with many requests cannot delay other clients.
  * @module
  */
 import { Queue } from "../../util/queue.ts";
@@ -46,7 +46,6 @@ export class FairQueue<Item extends { readonly client: number }> {
     return items;
   }
 
-  /** Takes all items. */
   clear(): readonly Item[] {
     return [...this.#byClient.keys()].flatMap((client) => this.remove(client));
   }

@@ -20,7 +20,7 @@ const MAX_RECENT_BYTES = 8 * 1024 * 1024;
 /** An estimate of the memory of a group, apart from its query and result. */
 const GROUP_BYTES = 1024;
 
-/** What two callers must have in common to share a result. `caller` is the rights and the subject. */
+/** What two callers must have in common to share a result. `caller` means the same rights and the same subject. */
 export type Sharing = "nothing" | "rights" | "caller";
 
 export type Caller = Pick<Asker, "scope" | "subject">;
@@ -30,7 +30,7 @@ export interface Result {
   readonly thrown: Exception | undefined;
 }
 
-/** The groups of one query with one input. It exists while it has any. */
+/** All groups of one query with one input. A family is dropped with its last group. */
 interface Family<Member> extends Pick<Tracked, "machine" | "names"> {
   readonly text: string;
   readonly body: Uint8Array;
@@ -40,9 +40,9 @@ interface Family<Member> extends Pick<Tracked, "machine" | "names"> {
 }
 
 /**
- * The subscribers that share one execution of a query. It exists while it has any, or a cached result. Its query runs
- * for the caller who came first, and no subscriber gets a result that depends on more of that caller than the family's
- * `sharing`.
+ * The subscribers that share one execution of a query. A group exists while it has members or a cached result. The
+ * query runs as the group's first caller. If an execution reads more about that caller than `sharing` allows, the
+ * family is regrouped before any subscriber gets the result.
  */
 export interface Group<Member> extends Tracked, Caller {
   readonly family: Family<Member>;
@@ -59,7 +59,7 @@ export interface Group<Member> extends Tracked, Caller {
 export class Groups<Member> {
   readonly #state: ReplicatedState;
   readonly #staleness: Staleness<Group<Member>>;
-  /** By the exact bytes of the query. Keys are never hashes: a collision would show one caller's result to another. */
+  /** Keyed by the query's exact bytes, not a hash: a collision would show one caller's result to another caller. */
   readonly #families: Map<string, Family<Member>> = new Map();
   readonly #cached: Set<Group<Member>> = new Set();
   #cachedBytes = 0;
@@ -73,7 +73,7 @@ export class Groups<Member> {
     return this.#families.size === 0;
   }
 
-  /** A new group must get a member or a result at once. */
+  /** Finds or creates the caller's group. A new group must get a member or a result at once. */
   of(body: Uint8Array, caller: Caller): Group<Member> {
     const family = this.#families.getOrInsertComputed(textOf(body), (text) => this.#newFamily(text, body));
     return this.inFamily(family, caller);
@@ -109,8 +109,8 @@ export class Groups<Member> {
   }
 
   /**
-   * Replaces all groups of a query, after an execution has shown that they must share otherwise. Returns the new group
-   * of that execution's caller, and the members of the old groups, which are now in none.
+   * Replaces all groups of a query, after an execution has shown that `sharing` must change. Returns the new group of
+   * that execution's caller, and the members of the old groups, which are left without a group.
    */
   regroup(ran: Group<Member>, sharing: Sharing): { group: Group<Member>; members: readonly Member[] } {
     const family: Family<Member> = { ...ran.family, sharing, groups: new Map() };
@@ -138,7 +138,7 @@ export class Groups<Member> {
     this.#cached.add(group);
   }
 
-  /** Frees an eighth of the cache if it is full, so that this is seldom needed. */
+  /** Frees an eighth of the cache if it is full, so that trimming is rare. */
   trimCache(): void {
     if (this.#cachedBytes <= MAX_RECENT_BYTES) return;
     for (const group of this.#cached) {
@@ -182,10 +182,10 @@ function bytesOf({ family, key, result }: Group<unknown>): number {
   return result === undefined ? 0 : GROUP_BYTES + 2 * family.body.length + key.length + result.body.length;
 }
 
-/** One character for each byte. */
+/** Returns a string with one character for each byte, for use as a map key. */
 function textOf(bytes: Uint8Array): string {
   let text = "";
-  // A spread would iterate, which takes several times as long.
+  // `Reflect.apply` is several times faster than spreading the bytes.
   for (let at = 0; at < bytes.length; at += 4096)
     text += Reflect.apply(String.fromCharCode, undefined, bytes.length <= 4096 ? bytes : bytes.subarray(at, at + 4096));
   return text;

@@ -39,7 +39,7 @@ export class LocalReads {
     this.#node.scheduler.requestContinue();
   }
 
-  /** A single node depends on no other build, so it knows from its start which versions it will run. */
+  /** True if this is a single node and the query needs a version that the node is about to upgrade to. */
   #awaitsUpgrade(body: Uint8Array): boolean {
     const { config, state, readiness } = this.#node;
     if (config.view?.acceptors.length !== 1 || !config.isMember() || readiness.hasFailed) return false;
@@ -55,7 +55,7 @@ export class LocalReads {
   /** Answers the next slice. */
   continued(now: number): void {
     const { state, time, results } = this.#node;
-    // Reads wait until the replay has been checked against the recorded result. A transfer stops the replay.
+    // Reads wait until the replay has been checked against the stored result, unless a snapshot has interrupted it.
     if (!results.isTrusted && !results.isDiverged && !this.#transfer.isReplacingLog)
       return this.#waiting.size > 0 ? this.#node.scheduler.requestContinue() : undefined;
     const present = Math.max(state.time, time.at(now));

@@ -4,9 +4,7 @@
  * @module
  */
 
-/**
- * Idle time of up to this long is credited against the pause, so that a burst of writes does not delay a few queries.
- */
+/** Up to this much idle time is credited against the pause, so that a short burst of writes causes no delay. */
 const CREDIT_MS = 20;
 
 export class Pause {
@@ -17,7 +15,6 @@ export class Pause {
     this.#maxMs = maxMs;
   }
 
-  /** Makes the pause last at least until then. */
   extendTo(time: number): void {
     this.nextTime = Math.max(this.nextTime, time);
   }

@@ -18,7 +18,7 @@ export interface PendingQuery extends Asker {
   readonly body: Uint8Array;
 }
 
-/** Runs the query at replicated time `time` and sends the answer. Returns the bytes of query and answer together. */
+/** Runs the query at replicated time `time` and sends the answer. Returns the size of the query plus the answer. */
 export function answerQuery({ slowQueries, output }: Dependencies, query: PendingQuery, time: number): number {
   const { client, xid } = query;
   const onThrown = (thrown: Exception): void => output.answer(client, { type: "thrown", ...thrown });

@@ -29,13 +29,11 @@ interface Suspect {
 
 const NONE: readonly Suspect[] = [];
 const MAX_STRIKES = 2;
-/**
- * A handler that gets strikes with this many inputs, and runs fast with none in between, is refused with every input.
- */
+/** A handler is refused for all inputs once this many inputs have strikes, with no fast execution in between. */
 const MAX_SLOW_INPUTS = 3;
 /**
- * Only an execution can show that other inputs are fast. So that refusal ends after as long as the slow executions took
- * together, times this factor for each further slow input.
+ * That refusal must end, because only an execution can show that other inputs are fast. It lasts as long as the slow
+ * executions took in total, multiplied by this factor for each further slow input.
  */
 const REFUSAL_GROWTH = 8;
 const MAX_SUSPECTS = 1024;
@@ -43,9 +41,9 @@ const FORGET_MS = 600_000;
 
 export class SlowQueries {
   readonly #node: Dependencies;
-  /** By `keyOf`, in the order of their last strikes. */
+  /** Keyed by `keyOf`, and ordered by the time of the last strike. */
   readonly #suspects: Map<string, Suspect> = new Map();
-  /** By handler: its suspects since it last ran fast. */
+  /** For each handler, the keys of the queries that got a strike since the handler last ran fast. */
   readonly #streaks: Map<string, Set<string>> = new Map();
   #lastLongExecution: (Pick<SlowQuery, "query" | "handler" | "ms"> & { readonly at: number }) | undefined;
   /** The time of the last tick. */
@@ -65,7 +63,7 @@ export class SlowQueries {
     const shared = this.#suspectOf(body);
     const streak = this.#streaks.size === 0 ? NONE : this.#streakOf(handlerOf(body));
     const ownRefusal = refusalOf(own, NONE, this.#now);
-    // Or the subscribers with other subjects would share this refusal.
+    // Mark the refusal as depending on the subject, so that subscribers with other subjects do not share it.
     if (ownRefusal !== undefined) onCallerRead?.("subject");
     const refusal = ownRefusal ?? refusalOf(shared, streak, this.#now);
     if (refusal !== undefined) return refusal;
@@ -77,7 +75,7 @@ export class SlowQueries {
     const caller = this.#subjectReads === subjectReads ? undefined : watched;
     const suspect = caller === undefined ? shared : own;
     const isSuspected = suspect !== undefined || streak.length > 0;
-    // The peers may have heard nothing for one heartbeat when the query began.
+    // The peers may already have waited for one heartbeat interval when the query began.
     if (ms >= options.suspectMs - options.heartbeatMs) {
       this.#lastLongExecution = { query: keyOf(body, caller), handler: handlerOf(body), ms, at: this.#now };
       if (isSuspected) this.#strike();
@@ -85,7 +83,7 @@ export class SlowQueries {
     return answer;
   };
 
-  /** A view has removed this node, or has only replaced it as primary, which an operator may have asked for. */
+  /** Called when a view removes this node or replaces it as primary. An operator may have asked for the latter. */
   unseated(isRemoved: boolean): void {
     if (isRemoved || (this.#lastLongExecution?.ms ?? 0) >= this.#node.options.suspectMs) this.#strike();
   }
@@ -96,14 +94,15 @@ export class SlowQueries {
     if (report.strikes > 0 && report.query === this.#lastLongExecution?.query) this.#strike();
   }
 
-  /** Repeats this node's recent reports. Call for each new view and connection, since a long pause ends both. */
+  /** Resends this node's recent reports. Call for each new view and connection, as a long pause can lose messages. */
   share(): void {
     for (const [query, suspect] of this.#suspects) {
       if (!this.#isRecent(suspect)) continue;
       const { handler, reports } = suspect;
       const own = reports.get(this.#node.config.self.id);
       if (own !== undefined) this.#send(own);
-      // A peer that missed the fast run after this strike would count a streak. The empty fingerprint acquits no input.
+      // A peer may have missed the fast execution that ended the streak. An empty `query` ends it and keeps the
+      // strikes.
       if (this.#streaks.get(handler)?.has(query) !== true)
         this.#send({ type: "slowQuery", query: "", handler, strikes: 0, ms: 0 });
     }
@@ -146,7 +145,7 @@ export class SlowQueries {
     const isKnown = this.#suspects.delete(query);
     if (strikes === 0) return void this.#streaks.delete(handler);
     this.#suspects.set(query, { reports: reports.set(from, report), handler, at: this.#now });
-    // Further strikes against an input may arrive after the fast run that ended its streak.
+    // Further strikes against an input may arrive after the fast execution that ended its streak.
     if (!isKnown) this.#streaks.getOrInsertComputed(handler, () => new Set()).add(query);
     this.#forgetOld();
   }
@@ -178,13 +177,13 @@ export class SlowQueries {
   }
 }
 
-/** Names a query with its input. For an execution that has read its caller's subject, that is a part of the input. */
+/** Identifies a query and its input. The subject is included if the execution has read it. */
 function keyOf(body: Uint8Array, caller: Pick<Asker, "subject"> | undefined): string {
   const key = fingerprintOf(body);
   return caller === undefined ? key : fingerprintOf(encodeValue([key, caller.subject]));
 }
 
-/** Looks inside the call with which the HTTP API wraps a query. Bytes that are not a call have no handler. */
+/** Returns the handler's name, unwrapping a query from the HTTP API. Returns "" if the bytes are not a call. */
 function handlerOf(body: Uint8Array): string {
   try {
     const call = decodeCall(body);

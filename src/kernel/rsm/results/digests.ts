@@ -1,7 +1,7 @@
 /**
- * Computes a digest of a replica's whole state, so that `viewstamp status --verify` can compare the replicas. All must
- * do so at the same log index, so the request names a session, and each replica starts at the entry that ends it. The
- * digest is computed in slices while execution goes on.
+ * Computes a digest of a replica's whole state, so that `viewstamp status --verify` can compare the replicas. All
+ * digests must be of the same log index, so the request names a session, and each replica starts at that session's
+ * `end` entry. The digest is computed in slices while execution continues.
  * @module
  */
 import type { AskDigest, RefusalCode } from "../../protocol/client-messages.ts";
@@ -96,7 +96,7 @@ export class Digests {
     output.answer(client, { type: "digest", xid: asked.xid, seqno: running.seqno, ...running.digest.finish() });
   }
 
-  /** A machine that cannot take its snapshot is no reason to stop the replica. */
+  /** Declines the request if a machine fails to produce its snapshot, instead of halting the replica. */
   #attempt(client: number, { asked }: DigestTask, work: () => void): void {
     try {
       work();

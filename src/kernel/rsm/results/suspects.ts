@@ -1,6 +1,6 @@
 /**
- * Finds the log entry at which a replica first computed another result than the primary, so that the error can name the
- * handler at fault.
+ * Finds the log entry at which a replica first computed a different result from the primary, so that the error can name
+ * the handler at fault.
  *
  * Replicas compare the hashes of their results only once per heartbeat. So after a mismatch, the replica asks the
  * primary for its hash at each index since the last match, and looks for the first that differs.
@@ -21,7 +21,7 @@ interface Suspect {
   readonly isLikely: boolean;
 }
 
-/** The entries between the last hash that matched and the first that did not. It outlasts the repair of the state. */
+/** The entries between the last matching hash and the first mismatch. Kept even after the state is repaired. */
 export class Suspects {
   /** This replica's hashes. The first is from before the first suspect. */
   readonly #own: HashSeries;
@@ -35,19 +35,19 @@ export class Suspects {
       this.#entries.set(seqno, suspectOf(log.entry(seqno), machine));
   }
 
-  /** The primary's hashes at these indexes would tell which entry it is. */
+  /** The log indexes for which the primary's hashes are needed to find the entry at fault. */
   get range(): SeqnoRange {
     const { from, hashes } = this.#own;
     return { from, through: from + hashes.length - 1 };
   }
 
-  /** What this replica can tell alone: the users' commands among the suspects, the newest first. */
+  /** Returns the likely suspects without the primary's hashes: the commands to users' machines, newest first. */
   candidates(): Finding {
     const names = [...this.#entries.values()].filter(({ isLikely }) => isLikely).map(({ name }) => name);
     return { suspects: [...new Set(names.reverse())].slice(0, MAX_SUSPECTS) };
   }
 
-  /** `undefined` unless the served hashes match at one index, and differ at the next. */
+  /** Returns the entry before which the hashes match and after which they differ, or `undefined` if there is none. */
   culprit(served: HashSeries): Finding | undefined {
     for (const [seqno, { name }] of this.#entries) {
       const [before, after] = [hashAt(served, seqno - 1), hashAt(served, seqno)];

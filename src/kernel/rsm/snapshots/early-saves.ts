@@ -9,16 +9,13 @@ import type { SaveCost } from "../events.ts";
 /** The log must have grown by this share of `snapshotEveryBytes`, and by the size of the state. */
 const MIN_INTERVALS = 1 / 16;
 
-/** Every write waits for every member, so each may spend only a small share of its time on these snapshots. */
+/** Every write waits for every member, so a node rests this many times a snapshot's `busyMs` before the next. */
 const REST_FACTOR = 50;
 
-/** However short an entry is, executing it takes time, so it counts as this much more. */
+/** Added to each entry's size, because even a short entry takes time to replay. */
 const ENTRY_BYTES = 1024;
 
-/**
- * A snapshot also costs syncs, which its `busyMs` leaves out. So for the number of entries alone, a busy node saves at
- * most this often.
- */
+/** The minimum gap between a busy node's snapshots in `isDueByEntries`, since `busyMs` excludes the cost of syncs. */
 const MIN_GAP_MS = 1000;
 
 /** A node that has executed nothing for this long is unlikely to delay a request by saving. */
@@ -30,14 +27,14 @@ export interface Replay {
   readonly entries: number;
 }
 
-/** How the last snapshots went. `harmful` stops early snapshots, until one that is due for another reason is quick. */
+/** How long recent snapshots blocked the node. `harmful` disables early snapshots until another snapshot is quick. */
 type Pace = "unknown" | "quick" | "slowOnce" | "harmful";
 
 export class EarlySaves {
   readonly #options: CoreOptions;
   #pace: Pace = "unknown";
   #restsUntil = Number.NEGATIVE_INFINITY;
-  /** Like `#restsUntil`, for a snapshot that is due by its entries. The start begins a gap too. */
+  /** Like `#restsUntil`, but for `isDueByEntries`. The first gap begins when the process starts. */
   #gapEndsAt: number | undefined;
   #applied = 0;
   #idleAt = Number.POSITIVE_INFINITY;
@@ -51,7 +48,7 @@ export class EarlySaves {
     return this.#pace === "unknown";
   }
 
-  /** Call before asking what is due. */
+  /** Call before `isDue` and `isDueByEntries`. */
   executedThrough(seqno: number, now: number): void {
     if (seqno !== this.#applied) this.#idleAt = now + IDLE_MS;
     this.#applied = seqno;
@@ -62,7 +59,7 @@ export class EarlySaves {
     return now >= this.#restsUntil && this.#isWorthSaving(bytes, stateBytes);
   }
 
-  /** Counts each entry as more than its size. An idle node delays no request, so it needs no rest. */
+  /** Like `isDue`, but adds `ENTRY_BYTES` per entry. An idle node need not wait, because it delays no request. */
   isDueByEntries(replay: Replay, stateBytes: number, now: number): boolean {
     const earliest = Math.min(this.#idleAt, this.#gapEndsAt ?? now);
     return now >= earliest && this.#isWorthSaving(weightOf(replay), stateBytes);
@@ -75,8 +72,8 @@ export class EarlySaves {
   }
 
   /**
-   * A pause of more than a heartbeat comes close to the silence that causes a view change. A single one may be a
-   * garbage collection, so it is excused unless a repeat would be dangerous.
+   * A pause of more than a heartbeat comes close to the silence that causes a view change. One such pause may be a
+   * garbage collection, so it is tolerated unless it exceeds half of `suspectMs`.
    */
   saved({ pauseMs, busyMs }: SaveCost, now: number): void {
     const { heartbeatMs, suspectMs } = this.#options;

@@ -45,7 +45,7 @@ export class StateExports {
     this.#forget(client);
   }
 
-  /** A client has one export at a time. A new one replaces the old. */
+  /** A client has one export at a time. A new export replaces the old export. */
   begin(client: number, xid: number): void {
     if (!this.#requesters.has(client)) return;
     this.#forget(client);
@@ -114,9 +114,7 @@ export class StateExports {
   }
 }
 
-/**
- * A machine that fails to produce its snapshot must not halt the replica. Its runner has already reported the error.
- */
+/** Returns `undefined` if the machine throws, which must not halt the replica. The error is already reported. */
 function attempt<Result>(part: () => Result): Result | undefined {
   try {
     return part();

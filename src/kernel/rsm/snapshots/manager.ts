@@ -24,15 +24,15 @@ export class SnapshotManager {
   readonly longestPauseMs: Record<StateWork, number>;
   readonly #node: Dependencies;
   readonly #pauses: PauseSaves;
-  /** Set if a file watcher restarts this process after each edit. What hooks write is then saved at each pause too. */
+  /** Set if a file watcher restarts this process after each edit. Writes by hooks then trigger a snapshot too. */
   readonly #writePauses: PauseSaves | undefined;
   readonly #early: EarlySaves;
   #newest: SnapshotInfo | undefined;
-  /** Why the newest snapshot cannot be read. Until it is replaced, only the memory has the whole state. */
+  /** Why the newest snapshot cannot be read. Until it is replaced, the whole state exists only in memory. */
   #corruption: string | undefined;
   /** Why the last snapshot was begun. */
   #need: Need = "required";
-  /** The index of the last snapshot that was begun so that no edited handler replays the log. */
+  /** The log index of the last snapshot begun by `saveForEdits`. */
   #savedForEdits = 0;
   /** `policy.shrunkAt` when the storage last dropped its previous snapshot. */
   #droppedFor = 0;
@@ -63,7 +63,7 @@ export class SnapshotManager {
     return this.#corruption !== undefined;
   }
 
-  /** The next snapshot replaces the newest, even at the same viewstamp. One that is being saved will do. */
+  /** Marks the newest snapshot as corrupt. The next snapshot to finish replaces it, even at the same viewstamp. */
   foundCorrupt(reason: string): void {
     this.#corruption = reason;
     this.#node.output.path("corruptSnapshotFound");
@@ -83,7 +83,7 @@ export class SnapshotManager {
     const { log, state } = this.#node;
     const { policy } = this;
     const at = this.#newest?.at ?? ORIGIN;
-    // No entry is dropped meanwhile, because a forced recovery could not get it from the snapshot.
+    // Do not compact while the snapshot is corrupt, because a forced recovery would need the entries.
     if (this.isCorrupt) return policy.isSaving ? undefined : this.save();
     policy.sampleState(state.appliedSeqno, now);
     policy.followUpgrade(this.#newest?.chunks ?? 0, now);
@@ -93,10 +93,10 @@ export class SnapshotManager {
     if (policy.isSaving) return;
     if (this.#isEarlyDue(at.seqno, now)) return this.#saveEarly();
     if (!this.guardsEdits || state.appliedSeqno < log.commit) return;
-    // The hash covers the result of `init`, so a replay from the start would differ after any edit that adds a field.
+    // Save once right away. The hash covers `init`'s result, so a replay would diverge after an edit that adds a field.
     if (this.#newest === undefined && this.#savedForEdits === 0 && state.appliedSeqno > 0)
       return this.saveForEdits("optional");
-    // An early snapshot may leave its commands in the log, so it cannot stand in for the save at a pause.
+    // An early snapshot may leave its commands in the log, so it does not replace the snapshot at a pause in commands.
     const covered = this.#need === "early" || this.#need === "earlyKeepingLog" ? log.base : at;
     const lastCommand = state.machine.lastUserCommand ?? 0;
     const haveWritesPaused = this.#writePauses?.take(state.lastUserWrite, covered.seqno, now) === true;
@@ -113,9 +113,9 @@ export class SnapshotManager {
   }
 
   /**
-   * Whether a snapshot may be taken for a log that is still short in bytes. A single node may need that log to rebuild
-   * a corrupt snapshot, a node that is away needs it to catch up, and a user's hook may block for long enough to cause
-   * a view change.
+   * Whether a log with many entries but few bytes may trigger a snapshot. Not on a single node, which needs the log to
+   * rebuild a corrupt snapshot, nor while an absent node needs it to catch up. With a user's machine, an earlier
+   * snapshot must have shown that its hook does not block for long.
    */
   get #mayWeighEntries(): boolean {
     const { config, state } = this.#node;
@@ -124,8 +124,7 @@ export class SnapshotManager {
   }
 
   /**
-   * A node that catches up from a snapshot lacks the history that watchers need, so the log is retained while one is
-   * away.
+   * Keeps a short log while a node is absent: catching up from a snapshot would lose the history that watchers need.
    */
   #saveEarly(): void {
     const { log, output } = this.#node;
@@ -139,9 +138,9 @@ export class SnapshotManager {
   }
 
   /**
-   * Whether the log retains the entries since the previous snapshot, although every start reads them. A node that is
-   * away may need them, and a single node rebuilds a corrupt snapshot from them. Members have them already.
-   * After an early snapshot a single node has them only as spare files, so that its disk fills no sooner.
+   * True if the log keeps the entries since the previous snapshot, although they slow every start. An absent node may
+   * need them, and a single node rebuilds a corrupt snapshot from them. After an early snapshot, a single node keeps
+   * them only as spare files, so that early snapshots do not make its disk fill sooner.
    */
   get #retainsInterval(): boolean {
     const { options, config } = this.#node;
@@ -149,7 +148,7 @@ export class SnapshotManager {
     return config.view?.members.length === 1 && this.#need !== "early";
   }
 
-  /** Such a snapshot also replaces the log for learners, whose handlers may be edited. */
+  /** Saves a snapshot and then drops the log before it, so that no edited handler replays it, here or on a learner. */
   saveForEdits(need?: Need): void {
     if (this.guardsEdits) this.#savedForEdits = this.#node.state.appliedSeqno;
     this.save(need);

@@ -1,7 +1,7 @@
 /**
  * Asks for a snapshot whenever commands to users' machines pause, provided that the state is small. A developer may
- * kill the process and edit a handler. The new code then has no old commands to replay, with possibly different results
- * (docs/internals/machines.md#edits-and-replays).
+ * kill the process and edit a handler. Thanks to the snapshot, the new code replays no old commands, which might give
+ * different results (docs/internals/machines.md#edits-and-replays).
  * @module
  */
 import type { Measured } from "../../protocol/machine-memory.ts";
@@ -9,14 +9,14 @@ import type { Measured } from "../../protocol/machine-memory.ts";
 const PAUSE_MS = 250;
 const MAX_STATE_BYTES = 4 << 20;
 
-/** A token bucket bounds the extra writes. The minimum cost stands for the syncs of a snapshot. */
+/** A token bucket bounds the extra writes. The minimum cost accounts for a snapshot's syncs. */
 const BURST_BYTES = 8 << 20;
 const BYTES_PER_MS = (32 << 10) / 1000;
 const MIN_COST_BYTES = 256 << 10;
 
 export class PauseSaves {
   readonly #stateBytes: () => number;
-  /** Brings `#stateBytes` up to date, if it runs to its end. */
+  /** Measures the state. `#stateBytes` is updated only if the iteration finishes. */
   readonly #measure: () => Iterable<Measured>;
   #minCostBytes = MIN_COST_BYTES;
   #lastCommand = 0;
@@ -40,12 +40,12 @@ export class PauseSaves {
     return pauses;
   }
 
-  /** Whether to save now. The arguments are the log indexes of the last such command and of the newest snapshot. */
+  /** Whether to save now, given the log indexes of the last command to a user's machine and of the newest snapshot. */
   take(lastCommand: number, saved: number, now: number): boolean {
     if (lastCommand !== this.#lastCommand) this.#dueAt = now + PAUSE_MS;
     this.#lastCommand = lastCommand;
     if (now < this.#dueAt || now < this.#affordableAt || lastCommand <= saved) return false;
-    // The last measurement may be out of date. If it is large, a later one may be small; otherwise take a new one.
+    // The last measurement may be outdated. If it is too large, check again later; otherwise measure again now.
     this.#dueAt = now + PAUSE_MS;
     if (this.#stateBytes() > MAX_STATE_BYTES) return false;
     this.#dueAt = Number.POSITIVE_INFINITY;

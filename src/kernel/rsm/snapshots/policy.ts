@@ -13,27 +13,27 @@ const OTHER_RECORD_BYTES = 256;
 
 /**
  * A snapshot rewrites the whole state, so by default it waits until the log has grown by this share of the state. A
- * starting node loads its log as objects and executes it, which limits the wait to a few intervals.
+ * restart must load and replay the log, so the wait is at most `MAX_INTERVALS` *intervals* of `snapshotEveryBytes`.
  */
 const LOG_PER_STATE_BYTE = 1 / 2;
 const MAX_INTERVALS = 4;
 
 /**
- * Deleted data stays on disk until a snapshot replaces it. One is taken when the state has lost this share of its peak,
- * and half an interval. The delay lets a bulk delete end first, and spares a state that soon grows again.
+ * Deleted data stays on disk until a snapshot replaces it. So a snapshot is due when the state has shrunk by this share
+ * of its peak, and by half an interval. The delay waits for a bulk delete to end, or for the state to grow again.
  */
 const SHRUNK_SHARE = 1 / 3;
 const SHRUNK_FOR_MS = 5000;
 
-/** A state of so many chunks, a megabyte or two, is encoded within a heartbeat. */
+/** A state of this many chunks, a megabyte or two, is encoded within a heartbeat. */
 const QUICK_CHUNKS = 32;
 
-/** The state's size is read after this time, or this part of an interval. */
+/** The state's size is sampled after this time, or after the log has grown by this share of an interval. */
 const SAMPLE_MS = 1000;
 const SAMPLE_INTERVALS = 1 / 32;
 
 /**
- * Why a snapshot is taken. Only the failure of a `required` one makes the node unhealthy, and postpones the next.
+ * Why a snapshot is taken. Only a failed `required` snapshot makes the node unhealthy and delays the next attempt.
  * - `optional`: users' commands have paused.
  * - `early`: it shortens the replay.
  * - `earlyKeepingLog`: the same, but no entry is dropped, because a node that is away may need it.
@@ -55,13 +55,13 @@ export class SnapshotPolicy {
   /** `#sinceSnapshot` when the snapshot in progress began. */
   #beforeSaving = 0;
   #grownWhileSaved = 0;
-  /** The bytes of all executed entries, and their sum at the log's base and when the last snapshot began. */
+  /** The total bytes executed, and what that total was at the log's base and when the last snapshot began. */
   #executedBytes = 0;
   #executedBefore: readonly [base: number, last: number] = [0, 0];
   /** `output.otherRecords` when the last snapshot or compaction began. */
   #otherRecordsBefore = 0;
   #isSaving = false;
-  /** If the snapshot in progress is not required, `#executedBefore` as it was until then. */
+  /** The value to restore to `#executedBefore` if the snapshot in progress fails. Unset for a `required` snapshot. */
   #beforeOptional: readonly [base: number, last: number] | undefined;
   #failure = "";
   /** A snapshot that covers this seqno is due, however short the log is. */
@@ -89,12 +89,12 @@ export class SnapshotPolicy {
     return this.#grownWhileSaved;
   }
 
-  /** Whether the log is too large to go on retaining entries that the newest snapshot covers. */
+  /** Whether the log is too large to keep entries that the newest snapshot covers. */
   get isLogTooLarge(): boolean {
     return this.#isPostponed || this.#executedBytes - this.#executedBefore[0] > (this.#options.maxLogBytes ?? Infinity);
   }
 
-  /** Whether the interval has passed, but the log is still small beside the state. */
+  /** Whether the interval has passed, but the log is still small compared with the state. */
   get #isPostponed(): boolean {
     const { scalesSnapshots, snapshotEveryBytes, maxLogBytes = Infinity } = this.#options;
     const intervals = this.grown / snapshotEveryBytes;
@@ -114,8 +114,8 @@ export class SnapshotPolicy {
   }
 
   /**
-   * Whether a log of so many entries is shorter than an interval, so that it can grow by another without a compaction.
-   * Its bytes are known only after this process's first snapshot.
+   * True if a log with this many entries is shorter than an interval, so it can grow by another interval without a
+   * compaction. False before this process's first snapshot, because the log's size in bytes is unknown until then.
    */
   isLogShort(entries: number): boolean {
     const { snapshotEveryBytes, snapshotEveryEntries = Infinity } = this.#options;
@@ -141,9 +141,9 @@ export class SnapshotPolicy {
   }
 
   /**
-   * A snapshot after an upgrade lets later builds drop the older machine versions. Each of the two may block the node
-   * for as long as it takes to encode a plain state, so with a large state, heartbeats must pass between them. Call
-   * this before asking what is due, with the number of chunks in the newest snapshot.
+   * Schedules a snapshot after an upgrade, so that later builds can drop the older machine versions. The upgrade and
+   * the snapshot may each block the node, so with a large state the snapshot is delayed to let heartbeats through. Call
+   * before `isDue`, with the number of chunks in the newest snapshot.
    */
   followUpgrade(chunks: number, now: number): void {
     const upgrade = this.#upgrade;
@@ -154,7 +154,7 @@ export class SnapshotPolicy {
     this.#upgrade = undefined;
   }
 
-  /** Call before asking what is due. */
+  /** Call before `isDue`. */
   sampleState(applied: number, now: number): void {
     const { snapshotEveryBytes } = this.#options;
     const executedBytes = this.#executedBytes;
@@ -171,7 +171,7 @@ export class SnapshotPolicy {
     this.shrunkAt = applied;
   }
 
-  /** The node is about to save its last snapshot. A restart from that would not know the peak. */
+  /** Called before the last snapshot. Checks now whether the state has shrunk, because a restart forgets the peak. */
   stopping(applied: number): void {
     if (this.#isShrunk(this.#stateBytes())) this.shrunkAt = applied;
   }
@@ -181,8 +181,8 @@ export class SnapshotPolicy {
   }
 
   /**
-   * A learner needs a newer snapshot. After a failure, the retry is timed, because the log may never grow until that
-   * learner is admitted.
+   * Called when a learner needs a newer snapshot. Retries a failed snapshot on a timer, because the log may not grow
+   * until that learner is admitted.
    */
   needsNewer(applied: number, now: number): void {
     if (this.#failure === "" || now < this.#nextRetryAt) return;
@@ -190,7 +190,7 @@ export class SnapshotPolicy {
     this.#dueThrough = applied;
   }
 
-  /** A replica that has diverged needs a snapshot that covers `seqno`, which is executed. */
+  /** A replica that has diverged needs a snapshot that covers `seqno`, which this node has executed. */
   neededForRepair(seqno: number, now: number): void {
     if (this.#failure === "") this.#dueThrough = Math.max(this.#dueThrough, seqno);
     else this.needsNewer(seqno, now);
@@ -225,8 +225,8 @@ export class SnapshotPolicy {
   }
 
   /**
-   * Every replica fails at the same seqno, so stopping would stop the cluster. The log still has everything, and the
-   * next attempt comes once it has grown by another interval.
+   * A failed snapshot does not halt the node, because every replica would fail alike and the cluster would stop. The
+   * log still has every entry, and the next attempt comes once it has grown by another interval.
    */
   failed(reason: string): void {
     this.#isSaving = false;

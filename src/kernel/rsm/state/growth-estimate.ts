@@ -7,12 +7,12 @@
 import type { Callee } from "../../protocol/machine-memory.ts";
 
 /**
- * A measurement that finds no unexplained growth divides a budget by the number of commands that it covers, and at
- * least by this.
+ * If a measurement finds no growth beyond the inputs, each budget is divided by the number of commands measured, or by
+ * this number if it is larger.
  */
 const BUDGET_DECAY = 8;
 
-/** Entries, and the memory that their inputs take. */
+/** A number of entries, and the memory that their inputs take. */
 interface Growth {
   commands: number;
   bytes: number;
@@ -25,13 +25,13 @@ interface Tally extends Growth {
 }
 
 export class GrowthEstimate {
-  /** At most one for each command of this build, and one for all other entries. */
+  /** At most one tally for each command handler of this build, and one for all other entries. */
   readonly #tallies: Map<Callee | undefined, Tally> = new Map();
   /** The budget of a handler that has not run yet. */
   #firstBudget: number;
-  /** The entries that no finished measurement covers. */
+  /** The number of entries that no finished measurement covers. */
   commands = 0;
-  /** What they may have added to the machines that do not count their memory. */
+  /** The bytes that those entries may have added to machines that do not count their own memory. */
   bytes = 0;
 
   constructor(firstBudget: number) {
@@ -58,7 +58,7 @@ export class GrowthEstimate {
     for (const tally of this.#tallies.values()) tally.covered = { commands: tally.commands, bytes: tally.bytes };
   }
 
-  /** The budgets shrink in proportion if they were too high together. Growth beyond them is spread evenly. */
+  /** Adjusts the budgets: scales them down if their sum was too high, and spreads any excess growth evenly. */
   measured(grownBytes: number): void {
     const ran = [...this.#tallies.values()].filter(({ covered }) => covered.commands > 0);
     const sum = (of: (tally: Tally) => number): number => ran.reduce((total, tally) => total + of(tally), 0);

@@ -8,7 +8,7 @@ import type { HashSeries, SeqnoRange } from "../../protocol/results.ts";
 const LENGTH = 4096;
 
 export class HashTrail {
-  /** A ring with the hashes of the last `LENGTH` indexes from `#first` to `#last`. */
+  /** A ring buffer with the last `LENGTH` hashes of the indexes from `#first` to `#last`. */
   #hashes: number[];
   readonly #first: number;
   #last: number;

@@ -1,7 +1,7 @@
 /**
  * Maintains *replicated time*, the clock that log entries carry and that machines see as `ctx.now`. It is not a wall
- * clock. Each primary advances it with its own monotonic clock, from the latest time that it knows of its predecessor.
- * So it advances in an idle cluster too, and is never faster than real time.
+ * clock. Each primary advances it with its own monotonic clock, starting from the last time it heard from its
+ * predecessor. So it advances in an idle cluster too, and is never faster than real time.
  * @module
  */
 import type { UptimeReading } from "../../protocol/uptime.ts";
@@ -29,8 +29,8 @@ export class ReplicatedTime {
   }
 
   /**
-   * This primary's view has become active. Its last entry is of view `lastVid` and has the time `lastTime`.
-   * Announcements from before `lastVid` are ignored, because that view may have continued from a lower time.
+   * Called when this primary's view becomes active. `lastVid` and `lastTime` describe the last log entry. A time
+   * announced before view `lastVid` is ignored, because that view may have restarted the clock from a lower time.
    */
   begin(vid: number, now: number, lastVid: number, lastTime: number): void {
     const announced = this.#announced.vid >= lastVid ? this.#announced.time : 0;
@@ -46,14 +46,13 @@ export class ReplicatedTime {
     return { ...host, uptimeMs: host.uptimeMs + aheadMs, wallMs: host.wallMs + aheadMs };
   }
 
-  /** This primary's view has ended. */
   end(): void {
     this.#activation = undefined;
   }
 
   /**
-   * The present time on an active primary, and otherwise the last announced time. This process's pauses count, or TTLs
-   * would stretch under load.
+   * Returns the current time on an active primary, and otherwise the last announced time. Pauses of this process are
+   * included; otherwise TTLs would stretch under load.
    */
   at(now: number): number {
     if (this.#activation === undefined) return this.#announced.time;

@@ -51,7 +51,7 @@ export class Session {
     return this.#replies;
   }
 
-  /** `retainedBytes` of its replies. */
+  /** The memory that the unacknowledged replies take. */
   get replyBytes(): number {
     return this.#replyBytes;
   }
@@ -83,7 +83,7 @@ export class Session {
   }
 }
 
-/** A session at one moment. It can share the reply arrays, because they never change. */
+/** A copy of a session at one moment. It shares the replies' bytes, which never change. */
 export interface FrozenSession {
   readonly opened: Viewstamp;
   readonly ttlMs: number;
@@ -98,8 +98,8 @@ function copyOf({ opened, ttlMs, lastNumber, acknowledgedThrough, replies }: Ses
 }
 
 /**
- * Iterates over the sessions as they were at its creation. Copying them all at once would block, so a session is copied
- * early only if it is about to change.
+ * Iterates over the sessions as they were when the iterator was created. Copying them all at once would block, so a
+ * session is copied early only if it is about to change.
  */
 export class SessionsSnapshot implements Iterator<FrozenSession, undefined> {
   readonly size: number;
@@ -149,7 +149,7 @@ export class SessionsSnapshot implements Iterator<FrozenSession, undefined> {
 }
 
 export class SessionTable {
-  /** By the seqno of the `open` entry. A plain `Map` of this size would block the event loop whenever it grows. */
+  /** Keyed by the `open` entry's seqno. A plain `Map` this large would block the event loop whenever it grows. */
   readonly #bySeqno: VersionedMap<number, Session> = new VersionedMap();
   /** The snapshots in progress. */
   readonly #snapshots: Set<SessionsSnapshot> = new Set();
@@ -191,9 +191,7 @@ export class SessionTable {
     if (this.#snapshots.size > 0) for (const snapshot of this.#snapshots) snapshot.before(session);
   }
 
-  /**
-   * The sessions as they are now, unaffected by later changes. The caller must exhaust the iterator or call `return`.
-   */
+  /** Returns the current sessions, unaffected by later changes. Exhaust the iterator or call its `return`. */
   snapshot(): SessionsSnapshot {
     const onDone = (): unknown => this.#snapshots.delete(snapshot);
     const snapshot: SessionsSnapshot = new SessionsSnapshot(this.#bySeqno.snapshot(), this.size, this.#last, onDone);

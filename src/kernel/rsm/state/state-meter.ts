@@ -26,20 +26,20 @@ import type { ReplicatedState } from "./state.ts";
 const REST_FACTOR = 50;
 const MIN_REST_MS = 1000;
 
-/** An urgent measurement need not wait after one that seemed to take at most this long. */
+/** An urgent measurement starts at once if the previous measurement took at most this long. */
 const QUICK_MS = 25;
 
 /** A small state is measured again after this many commands, which reveals sudden growth early. */
 const MIN_COMMANDS = 32;
-/** Such a measurement still waits this many times as long as the last one took, because a `snapshot` can be slow. */
+/** That early measurement still waits this many times the last duration, because a `snapshot` can be slow. */
 const EARLY_REST_FACTOR = 10;
 
 /** The memory that an entry is assumed to add besides its body. Only the primary measures the real input. */
 const ENTRY_BYTES = 256;
 
 /**
- * Commands with a reserve go on in a full cluster, and must not keep its primary measuring all the time. It measures
- * once they may have added half of this part of the quota.
+ * Commands with a reserve still execute in a full cluster, and must not keep the primary measuring all the time. So it
+ * measures only once they may have added half of this share of the quota.
  */
 const MARGIN_WHEN_FULL = 1 / 8;
 
@@ -49,7 +49,7 @@ interface Measurement {
   readonly steps: Iterator<Measured>;
   readonly startedAt: number;
   readonly through: number;
-  /** What the machines that are not measured had counted at the start. */
+  /** The memory that the self-counting machines reported when the measurement began. */
   readonly counted: Counted;
   bytes: number;
   reservedBytes: number;
@@ -83,14 +83,12 @@ export class StateMeter {
     this.#unmeasured = new GrowthEstimate(options.maxBodyBytes);
   }
 
-  /**
-   * The last measurement plus the machines' own counts; `undefined` without a quota, and before the first measurement.
-   */
+  /** The last measurement plus the machines' own counts. `undefined` without a quota or before any measurement. */
   usage(view: View | undefined): Usage | undefined {
     return this.#last && this.knownUsage(view);
   }
 
-  /** Like `usage`, but during the first measurement it has what that has found so far. */
+  /** Like `usage`, but returns the partial result while the first measurement is in progress. */
   knownUsage(view: View | undefined): Usage | undefined {
     const last = this.#last ?? this.#running ?? NOTHING_COUNTED;
     const quota = this.quota(view);
@@ -174,8 +172,8 @@ export class StateMeter {
   }
 
   /**
-   * Does one slice of a measurement if one is due, and returns whether more remains. `now` must include the process's
-   * own pauses. `enforced` is the quota if this node is the primary.
+   * Does one slice of a due measurement, and returns true if work remains. `now` must include the process's own pauses.
+   * `enforced` is the quota if this node is the primary.
    */
   advance(now: number, enforced: number | undefined, newSlice: () => Slice): boolean {
     if (this.#ownQuota === undefined) return false;
@@ -204,7 +202,7 @@ export class StateMeter {
     const restedMs = now - last.startedAt - tookMs;
     if (restedMs >= Math.max(MIN_REST_MS, REST_FACTOR * tookMs)) return true;
     if (enforced === undefined || restedMs < tookMs - QUICK_MS) return false;
-    // Commands that count their own memory need a measurement only to adjust their budgets.
+    // If only self-counting machines have changed, a measurement merely adjusts the budgets, so it can wait.
     if (this.growth === 0 && !this.#isAwaited && restedMs < QUICK_MS) return false;
     const free = freeForWrites(usageOf(enforced, this.#outsideWeight, last.counted, last));
     const margin = free > 0 ? free : enforced * MARGIN_WHEN_FULL;

@@ -51,7 +51,7 @@ interface Limit extends MachineVersion {
   readonly until: number;
 }
 
-/** A restart repeats the log line only after this long, so that a script does not print it every time. */
+/** After a restart, the warning is repeated only after this long, so that a short script does not print it. */
 const REMINDER_MS = 60_000;
 
 /** In `#firstStarts`, the key of the time since which some node has been outside the view. */
@@ -62,11 +62,11 @@ export class UpgradeHold implements VersionsOnHold {
   /** The versions up to which the built-in machines are upgraded at once, without a hold by default. */
   readonly #floor: readonly MachineVersion[];
   readonly #newest: readonly MachineVersion[];
-  /** `#newest`, as a cluster that this build creates runs them. */
+  /** `#newest` with only one system machine: the versions of a cluster that this build creates. */
   readonly #usual: readonly MachineVersion[];
   /**
-   * Identifies the built-in machines' versions. Their hold counts from the first start with these, so that frequent
-   * deploys of the application cannot extend it for ever.
+   * Identifies the built-in machines' versions. Their hold counts from the first start with these versions, so that
+   * frequent deploys of the application cannot extend it for ever.
    */
   readonly #releaseKey: string;
   readonly #buildKey: string;
@@ -77,9 +77,9 @@ export class UpgradeHold implements VersionsOnHold {
    */
   readonly #firstStarts: Map<string, number> = new Map();
   #limits: readonly Limit[] = [];
-  /** The limits whose time is not over. `#limits` also has those that are prolonged. */
+  /** The limits that have not expired. `#limits` also contains expired limits that `prolong` keeps in force. */
   #due: readonly Limit[] = [];
-  /** By machine: how many calls prolong its hold. */
+  /** For each machine, the number of `prolong` calls that are still in force. */
   readonly #prolonging: Map<string, number> = new Map();
   #allowed: readonly SupportedVersions[];
   #servesSince: number | undefined;
@@ -97,7 +97,7 @@ export class UpgradeHold implements VersionsOnHold {
     this.#allowed = supported;
   }
 
-  /** The supported versions that are not on hold. The list stays the same object until they change. */
+  /** The supported versions that are not on hold. The array's identity changes only when its contents do. */
   get allowed(): readonly SupportedVersions[] {
     return this.#allowed;
   }
@@ -113,13 +113,13 @@ export class UpgradeHold implements VersionsOnHold {
     return () => add(-1);
   }
 
-  /** What to store. Another build stores its own keys or none, so a rollback begins the wait again. */
+  /** The start times to store. A different build overwrites them, so a rollback restarts the hold. */
   get firstStarts(): FirstStarts {
     if (this.#firstStarts.size === 0) return this.#stored;
     return Object.fromEntries([...this.#firstStarts].map(([key, at]) => [key, this.#wallTime(at)]));
   }
 
-  /** Whether a wait began with this process. */
+  /** True if the hold began with this process. */
   get isNew(): boolean {
     return this.#limits.length > 0 && this.#firstStarts.size > 0 && this.#stored[this.#buildKey] === undefined;
   }
@@ -137,7 +137,7 @@ export class UpgradeHold implements VersionsOnHold {
     return { machines, ...(this.#suitsFloor && { rollbackRelease: ROLLBACK_FLOOR.name }) };
   }
 
-  /** One text for each machine that this build cannot use at all during the wait. */
+  /** Returns a warning for each machine that this build's clients cannot call at all during the hold. */
   get outages(): string[] {
     return this.#limits.flatMap(({ name, version }) =>
       version > 0 && version < versionOf(this.#node.options.callVersions ?? [], name)
@@ -182,12 +182,12 @@ export class UpgradeHold implements VersionsOnHold {
 
   #limitsAt(at: number): Limit[] {
     const { upgradeAfterMs } = this.#node.options;
-    // An absent node may have begun its wait just before it left, or may be about to return with the new build.
+    // Extend the hold when a node leaves: its own hold may have just begun, or it may be restarting with the new build.
     const earliest = this.#firstStarts.get(ABSENCE) ?? Number.NEGATIVE_INFINITY;
     const binding = this.#binding;
-    // An edited definition only stands in for the old code, so it must not go on doing that.
+    // An edited version is never put on hold, because its code already runs in place of the old version's code.
     const edited = this.#node.state.machine.build.edits.filter(({ name }) => versionOf(binding, name) > 0).toReversed();
-    // The services join a cluster of the kernel in their newest versions, so that its feature level never falls.
+    // A kernel-only cluster adds the services in their newest versions, so that its feature level never falls.
     const atOnce = isKernelAlone(binding) && !isKernelAlone(this.#newest) ? this.#newest : this.#floor;
     const permitted = [edited, upgradeAfterMs === undefined ? atOnce : []].reduce(newestOfBoth, binding);
     const candidates = versionOf(binding, KERNEL_MACHINE) > 0 ? this.#newest : this.#usual;
@@ -201,9 +201,7 @@ export class UpgradeHold implements VersionsOnHold {
     return this.#withLevelsAwaited(limits);
   }
 
-  /**
-   * A version that needs a feature level that is on hold waits for that level, so that it does not end the hold early.
-   */
+  /** Also puts on hold each version that needs a feature level that is on hold, since it would end the hold early. */
   #withLevelsAwaited(limits: Limit[]): Limit[] {
     const level = limits.findLast(({ name }) => isSystemName(name));
     if (level === undefined) return limits;

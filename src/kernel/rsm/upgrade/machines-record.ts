@@ -35,7 +35,7 @@ export class MachinesRecord {
     return this.#outcomes;
   }
 
-  /** The seqno of the last upgrade through `end` that this node executed, also before a restart; 0 if there is none. */
+  /** The seqno of the last upgrade through `end` that this node has ever executed, or 0. */
   lastExecuted(end: number): number {
     return this.#outcomes.findLast(({ seqno }) => seqno <= end)?.seqno ?? 0;
   }
@@ -57,8 +57,8 @@ export class MachinesRecord {
   }
 
   /**
-   * Records an upgrade's outcome, and returns whether it is new. Outcomes are never dropped: there are few, and a
-   * forced recovery may have to replay the log without the snapshot that covers them.
+   * Records an upgrade's outcome, and returns false if it was already recorded. Outcomes are never dropped: there are
+   * few, and a forced recovery may have to replay the log without the snapshot that covers them.
    */
   note(seqno: number, isMigrated: boolean): boolean {
     if (this.#outcomes.some((one) => one.seqno === seqno)) return false;

@@ -1,6 +1,6 @@
 /**
  * Lets the primary switch the cluster to newer machine versions, or add machines (docs/internals/machines.md). Once
- * every member's build supports the versions, the primary asks each member for a durable promise to go on supporting
+ * every member's build supports the versions, the primary asks each member for a durable promise to keep supporting
  * them. When all have promised, it appends the `upgrade` entry.
  * @module
  */
@@ -22,7 +22,7 @@ type Dependencies = Uses<"log" | "durability" | "state" | "readiness" | "machine
 
 interface Attempt {
   readonly to: readonly MachineVersion[];
-  /** The write of this node's own promise. */
+  /** The number of the write that stores this node's own promise. */
   readonly ownWrite: number;
   askedAt: number;
 }
@@ -42,7 +42,7 @@ export class Upgrade {
     this.#progress = progress;
   }
 
-  /** The versions to append an upgrade to now, because every member has promised to run them. */
+  /** The versions to upgrade to now, once every member has promised to support them; otherwise `undefined`. */
   get due(): readonly MachineVersion[] | undefined {
     const attempt = this.#attempt;
     if (attempt === undefined) return undefined;
@@ -52,7 +52,7 @@ export class Upgrade {
     return this.#members().every((member) => hasPromised(member, to)) ? to : undefined;
   }
 
-  /** The versions that may soon run without an operator's help. */
+  /** The versions that the cluster is expected to upgrade to soon without an operator's action, if any. */
   get coming(): readonly MachineVersion[] | undefined {
     if (this.#runsNewest) return undefined;
     const { readiness, log, state } = this.#node;
@@ -66,7 +66,6 @@ export class Upgrade {
     return to === undefined || sameVersions(to, versions) ? undefined : to;
   }
 
-  /** The upgrade entry was executed. */
   executed(): void {
     this.#attempt = undefined;
   }
@@ -112,8 +111,8 @@ export class Upgrade {
   }
 
   /**
-   * A `migrate` or an `init` may call `Date.now()`, and a cluster without a date can log a guess only at the level that
-   * gives handlers the date. So that level gets an entry of its own, and the machines follow the guess.
+   * A `migrate` or `init` may call `Date.now()`. A cluster without a date can log a guessed date only once it has the
+   * feature `strictHandlers`. So the feature level is upgraded first, and the machines after the guess is logged.
    */
   #withLevelFirst(to: readonly MachineVersion[]): readonly MachineVersion[] {
     const { calendarOffset, machine, versions } = this.#node.state;
@@ -131,10 +130,7 @@ export class Upgrade {
     return newestCommon(builds)?.map((one) => this.#withoutEarlyCalendar(one));
   }
 
-  /**
-   * A running machine keeps its version until the date that the newer one needs is known. Otherwise it would miss
-   * session ends.
-   */
+  /** Delays a version that needs the date until the date is known. Otherwise the machine would miss session ends. */
   #withoutEarlyCalendar(wanted: MachineVersion): MachineVersion {
     const { calendarOffset, machine, versions } = this.#node.state;
     const needsDate = machine.build.calendarVersions.some((one) => sameVersions([one], [wanted]));

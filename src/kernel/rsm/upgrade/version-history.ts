@@ -30,7 +30,7 @@ export class VersionHistory {
     return hasFeature(this.after(seqno), feature);
   }
 
-  /** Whether an upgrade after `seqno` failed on this node, also before a restart. */
+  /** Whether an upgrade after `seqno` has ever failed on this node. */
   hasFailedUpgradeAfter(seqno: number): boolean {
     const { appliedSeqno, versions } = this.#state;
     return this.#record.hasFailedAfter(seqno) || this.#log.upgrades.hasFailedAfter(seqno, appliedSeqno, versions);
