@@ -12,7 +12,7 @@ interface Subscribers {
 
 const subscribersOf: WeakMap<AbortSignal, Subscribers> = new WeakMap();
 
-/** Calls `callback` once when the signal aborts. A signal that has already aborted never calls it. */
+/** Calls `callback` once when the signal aborts, and never if the signal has aborted already. */
 export function onAbort(signal: AbortSignal, callback: () => void): void {
   (subscribersOf.get(signal) ?? subscribe(signal)).callbacks.add(callback);
 }
@@ -65,7 +65,7 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal | unde
   });
 }
 
-/** A signal that follows other signals until `release` is called. */
+/** A signal that aborts with its source signals, until `release` detaches it from them. */
 export interface LinkedSignal {
   readonly signal: AbortSignal;
   readonly abort: () => void;
@@ -73,8 +73,8 @@ export interface LinkedSignal {
 }
 
 /**
- * Returns a signal that aborts when the first of `signals` does. Unlike `AbortSignal.any`, it takes signals of another
- * realm or of a polyfill, and `release` frees it at once from a signal that lives as long as the client.
+ * Returns a signal that aborts when any of `signals` does. Unlike `AbortSignal.any`, this accepts signals of another
+ * realm or a polyfill, and `release` detaches the result at once from long-lived source signals.
  */
 export function firstOf(signals: readonly (AbortSignal | undefined)[]): LinkedSignal {
   const controller = new AbortController();

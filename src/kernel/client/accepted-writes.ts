@@ -6,12 +6,12 @@
 import type { Environment, Timer } from "../protocol/environment.ts";
 import { ACCEPTED, type Cohort, type WriteCounter } from "./accepting.ts";
 
-/** Silence is counted in ticks, so a blocked event loop adds only one. */
+/** Time without a reply is counted in ticks, so a blocked event loop adds only one tick. */
 const TICK_MS = 50;
 
 interface WritesSetup {
   readonly timers: Pick<Environment, "now" | "setTimer">;
-  /** How long a wait lasts without a reply. */
+  /** `flush` gives up after this long without a reply. */
   readonly silenceMs: number;
   readonly isCutOff: () => boolean;
   readonly warn: ((text: string) => void) | undefined;
@@ -24,18 +24,18 @@ interface Wait {
 }
 
 export class AcceptedWrites implements WriteCounter {
-  /** Set if this process runs a node. The time for which that node is busy is no silence. Must not reject. */
+  /** Set if this process has a node. Time in which that node is busy does not count as silence. Must not reject. */
   isNodeBusy: (() => Promise<boolean>) | undefined;
   readonly #setup: WritesSetup;
   readonly #waits: Set<Wait> = new Set();
   #phase: "accepting" | "sending" | "closed" = "accepting";
-  /** Each wait ends a cohort, so that later writes cannot prolong the wait. */
+  /** Each `flush` starts a new cohort and waits only for the earlier cohorts, so later writes cannot prolong it. */
   #earlier: readonly Cohort[] = [];
   #current: Cohort = { open: 0 };
   #open = 0;
   #silentMs = 0;
   #timer: Timer | undefined;
-  /** The last answer of `isNodeBusy` in this wait. A blocked node stays `asked`. */
+  /** The last result of `isNodeBusy` during this `flush`. It stays `asked` while the node's thread is blocked. */
   #node: "unknown" | "asked" | "busy" | "idle" = "unknown";
 
   constructor(setup: WritesSetup) {
@@ -46,7 +46,7 @@ export class AcceptedWrites implements WriteCounter {
     return this.#open > 0;
   }
 
-  /** How long `close` has already waited for a reply in vain. */
+  /** How long `close` has waited since the last reply. */
   get silentMs(): number {
     return this.#silentMs;
   }
@@ -64,17 +64,17 @@ export class AcceptedWrites implements WriteCounter {
     if (--cohort.open === 0) this.check();
   }
 
-  /** Whether a call is part of an accepted write, and so passes although the client refuses new calls. */
+  /** True if the call is part of an accepted write, and so may be sent although the client refuses new calls. */
   admits(options: object): boolean {
     return ACCEPTED in options && this.#phase !== "closed";
   }
 
-  /** The cluster has answered a call that a write may have waited for. */
+  /** Called when the cluster answers a command or opens a session. */
   replied(): void {
     this.#silentMs = 0;
   }
 
-  /** Call when the client begins to refuse calls. */
+  /** Called when the client begins to refuse new calls. */
   stopAccepting(): void {
     if (this.#phase === "accepting") this.#phase = "sending";
   }
@@ -92,7 +92,7 @@ export class AcceptedWrites implements WriteCounter {
     return new Promise((end) => this.#waits.add({ cohorts, until: this.#setup.timers.now() + ms, end }));
   }
 
-  /** Ends the waits that are done or in vain. */
+  /** Resolves each `flush` whose writes have finished, whose time is up, or for which no reply can be expected. */
   check(): void {
     if (this.#waits.size === 0) return;
     const [now, isHopeless] = [this.#setup.timers.now(), this.#isHopeless];
@@ -107,7 +107,7 @@ export class AcceptedWrites implements WriteCounter {
     if (this.#node !== "asked") this.#node = "unknown";
   }
 
-  /** Reports the writes that are left. Their calls reject too, but a stopping program ignores `Closed`. */
+  /** Warns about unfinished writes. Their calls also reject, but a program that is exiting ignores `Closed`. */
   close(trouble: Error | undefined): void {
     if (this.#phase === "closed") return;
     this.#phase = "closed";
@@ -121,7 +121,7 @@ export class AcceptedWrites implements WriteCounter {
 
   get #isHopeless(): boolean {
     if (this.#phase === "closed" || this.#silentMs >= this.#setup.silenceMs) return true;
-    // A busy node answers no dial either.
+    // Failed dials do not count while this process's node may be busy, because a busy node accepts no connection.
     return (this.isNodeBusy === undefined || this.#node === "idle") && this.#setup.isCutOff();
   }
 

@@ -1,26 +1,26 @@
 /**
- * Lets a service tell a client's `close` about a write that the session does not have yet, because it waits for an
- * earlier call or takes several commands. Such an *accepted* write is counted, and its commands still pass while the
- * client closes.
+ * Lets a service tell a client's `close` about a write that is not in the session's queue yet, because it waits for an
+ * earlier call or needs several commands. `close` waits for such an *accepted* write, and its commands are still sent
+ * while the client closes.
  * @module
  */
 
-/** The key of a typed client's `WriteCounter`. Channels may come from another copy of this package. */
+/** The key of a typed client's `WriteCounter`. Registered, so that another copy of this package finds it. */
 export const WRITES: unique symbol = Symbol.for("viewstamp.writes");
 /** Marks the options of a call that is part of an accepted write. */
 export const ACCEPTED: unique symbol = Symbol.for("viewstamp.accepted");
-/** Marks the options of a call that only frees what its session holds. It passes for as long as that session lasts. */
+/** Marks the options of a call that only releases what its session holds. A closing client still sends it. */
 export const RELEASES: unique symbol = Symbol("viewstamp.releases");
 
-/** The writes that were accepted in one period, as the number of those without an outcome. */
+/** The writes accepted between two calls of `flush`. `open` counts the writes that have no outcome yet. */
 export interface Cohort {
   open: number;
 }
 
 export interface WriteCounter {
-  /** Returns `undefined` if the client refuses new calls. The write must then go on unmarked, to get its refusal. */
+  /** Returns `undefined` if the client refuses new calls. Send the write without `ACCEPTED` then, so it is refused. */
   accept(): Cohort | undefined;
-  /** Must follow each `accept` once, when the write has its outcome. */
+  /** Must be called once for each `accept`, when the write has its outcome. */
   settle(cohort: Cohort | undefined): void;
 }
 
@@ -37,13 +37,13 @@ export function accepted<Options extends object>(options: Options | undefined): 
   return { ...options, [ACCEPTED]: true } as unknown as Options;
 }
 
-/** Counts all the calls of `send` as one write. Each of them must get the options that `send` is given. */
+/** Counts all calls that `send` makes as one write. `send` must pass its `options` argument to each call. */
 export async function asOneWrite<Options extends object | undefined, Result>(
   writes: WriteCounter | undefined,
   options: Options,
   send: (options: Options) => Promise<Result>,
 ): Promise<Result> {
-  // Options that are no object are left for the first call to refuse.
+  // Invalid options are passed on unchanged, so that the first call rejects them.
   const isValid = options === undefined || (typeof options === "object" && options !== null && !Array.isArray(options));
   const cohort = isValid && !isAccepted(options) ? writes?.accept() : undefined;
   try {

@@ -1,7 +1,7 @@
 /**
- * Provides abort signals that check the clock whenever they are read, such as the signal that says a lock is lost.
- * After the process was suspended or blocked, the timer that should abort the signal has not fired yet. A plain signal
- * would then tell the program that it still holds the lock.
+ * Provides abort signals that check the clock when they are read. `checks` describes the one exception. After the
+ * process was suspended or blocked, the timer that should abort a signal has not fired yet. A plain signal would then
+ * tell the program that it still holds something, such as a lock, that has expired.
  * @module
  */
 import { unlessThrown } from "../util/unless-thrown.ts";
@@ -10,14 +10,14 @@ import { unlessThrown } from "../util/unless-thrown.ts";
 export type CheckedController = Pick<AbortController, "signal" | "abort">;
 
 /**
- * Set during a turn of the lock client, in which no listener may run. Even a call on another signal can read a checked
- * one: on Node, a signal of `AbortSignal.any` reads its sources.
+ * While `areSuspended` is set, reading `aborted` skips the check. A service sets it while no abort listener may run.
+ * Avoiding checked signals would not be enough: on Node, a signal of `AbortSignal.any` reads its sources.
  */
 export const checks = { areSuspended: false };
 
 /**
- * A listener that reads another lost lock's signal aborts it, and so runs its listeners inside its own. Beyond this
- * depth a signal only reads as aborted, and its listeners run when the outermost have returned.
+ * An abort listener that reads another expired signal aborts that signal, so listeners can nest. Beyond this depth, a
+ * signal reads as aborted at once, but its listeners run only after the outermost listeners have returned.
  */
 const MAX_NESTED_ABORTS = 32;
 let nestedAborts = 0;
@@ -68,7 +68,7 @@ export function checkedController(check: () => void): CheckedController {
   Object.defineProperties(signal, {
     aborted: {
       get: () => {
-        // Deno reads `aborted` just before it aborts. A listener that `check` ran then would find the lock still held.
+        // Deno reads `aborted` just before it sets it. A listener run by `check` then would see a signal not aborted.
         if (!checks.areSuspended && (!isAborting || inheritedAborted(signal))) check();
         return inheritedAborted(signal) || postponed.has(controller);
       },
@@ -84,9 +84,9 @@ export function checkedController(check: () => void): CheckedController {
   return { signal, abort };
 }
 
-/** Whether a signal has aborted by now. Skips its `check`, also if another copy of the package has made it. */
+/** Reads `aborted` without calling the signal's `check`, even if another copy of the package created the signal. */
 export function peekAborted(signal: AbortSignal): boolean {
-  // A stub or a proxy inherits no getter that works on it, and has no `check`.
+  // The inherited getter throws or is missing for a stub or a proxy. Those have no `check` to skip.
   return unlessThrown(() => inheritedAborted(signal)) ?? signal.aborted;
 }
 

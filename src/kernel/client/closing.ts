@@ -12,7 +12,7 @@ import { FINAL_REFUSALS } from "./errors.ts";
 
 export const CLOSED_REASON = "the client was closed";
 
-/** Even a client that has no time left must write its `end` message. */
+/** The minimum wait, so that the `end` message is written even if `closeMs` is used up. */
 const MIN_CLOSE_MS = 20;
 
 export interface ClosingSetup {
@@ -24,7 +24,7 @@ export interface ClosingSetup {
   /** How much of `closeMs` the caller has already waited without a reply. */
   readonly waitedMs: number;
   readonly nextXid: () => number;
-  /** The node has refused the `end` message for now. */
+  /** Called when the node refuses the `end` message temporarily. */
   readonly refused: (code: RefusalCode, text: string) => void;
   /** Stops the connections and the client's other timers, so that nothing calls back after `done`. */
   readonly stop: () => void;
@@ -66,7 +66,7 @@ export class Closing {
     else if (message.type === "declined" && message.xid === this.#xid) this.#declined(message);
   }
 
-  /** For a client that has no session to end. */
+  /** Disconnects a client that has no session to end. */
   hangUp(): void {
     const { link } = this.#setup.finder;
     // A node that owes an answer may be hung, and nothing that was sent to it still matters.
@@ -74,7 +74,7 @@ export class Closing {
     this.#disconnect();
   }
 
-  /** Waits for nothing further. */
+  /** Completes the close at once, without waiting for an answer or for the socket to close. */
   finish(): void {
     this.#timer.cancel();
     this.#setup.stop();

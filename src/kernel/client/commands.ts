@@ -19,7 +19,7 @@ export function asCommand<Method extends object>(command: Command | undefined, m
   return Object.defineProperty(method, COMMAND, { value: command });
 }
 
-/** `undefined` unless this is a typed client's method that sends exactly one command. */
+/** Returns `undefined` unless `method` is a typed client's method that sends exactly one command. */
 export function commandOf(method: unknown): Command | undefined {
   return typeof method === "function" ? (method as { [COMMAND]?: Command })[COMMAND] : undefined;
 }

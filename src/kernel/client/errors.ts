@@ -34,7 +34,7 @@ export interface Situation {
   readonly refusal: Refusal | undefined;
   /** The address of the current connection. */
   readonly url: string | undefined;
-  /** For how long that node has owed an answer and sent nothing. */
+  /** How long the connected node has been silent while a request awaits its answer. */
   readonly quietMs: number;
   readonly isPrimaryActive: boolean;
   /** All addresses are on this machine, and no node has ever answered. */
@@ -43,7 +43,7 @@ export interface Situation {
   readonly credentialProblem: ViewstampError | undefined;
 }
 
-/** A primary that owes an answer for this long is reported as the cause of a delay. */
+/** A primary that leaves a request unanswered for this long is reported as the cause of a delay. */
 const SUSPICIOUS_QUIET_MS = 250;
 
 /** The error of a call that has timed out. `what` names the call. */
@@ -73,7 +73,7 @@ export function timeoutError(
   );
 }
 
-/** What keeps calls from being answered, if anything does. */
+/** Returns the reason why calls are not being answered, or `undefined` if none is known. */
 export function causeOf(situation: Situation): ViewstampError | undefined {
   const { now, connection, missing, refusal, credentialProblem } = situation;
   if (credentialProblem !== undefined) return credentialProblem;
@@ -120,7 +120,7 @@ export function closedError(outcomeUnknown: boolean): ViewstampError {
   return new ViewstampError("Closed", "the client is closed", { outcomeUnknown });
 }
 
-/** What tells which things a client has lost with its session. */
+/** The parts of a client from which `expiredError` learns what was lost with the session. */
 export type SessionUser = Pick<ClientCore, "services" | "holds">;
 
 export function expiredError(
@@ -158,7 +158,7 @@ export function refusedError(code: ErrorCode, what: string, text: string, outcom
   return new ViewstampError(code, `${what} was refused: ${text}${outcome}`, { outcomeUnknown });
 }
 
-/** The error for a body that is too large, if it is. */
+/** Returns an error if the body exceeds `maxBytes`. */
 export function sizeError(what: string, body: Uint8Array, maxBytes: number): ViewstampError | undefined {
   if (body.length <= maxBytes) return undefined;
   const message = `${what} is ${body.length} bytes when encoded, and the limit is ${maxBytes}; send less in each call`;

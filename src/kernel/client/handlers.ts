@@ -1,6 +1,6 @@
 /**
- * Implements a list of a user's event callbacks, which may be added and removed at any time. One that throws disturbs
- * neither the others nor the client.
+ * Implements a list of a user's event callbacks, which may be added and removed at any time. A callback that throws
+ * affects neither the other callbacks nor the client.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
@@ -19,7 +19,6 @@ export class Handlers<Arguments extends unknown[]> {
     return this.#all.size;
   }
 
-  /** Returns a function that removes the handler. */
   add(handler: (...values: Arguments) => void): () => void {
     const key = this.#next++;
     this.#all.set(key, handler);

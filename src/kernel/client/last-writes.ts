@@ -9,8 +9,8 @@ import { closedError } from "./errors.ts";
 /** Docker kills a process 10 s after SIGTERM. */
 export const DEFAULT_GRACE_MS = 8000;
 /**
- * If earlier steps have used up the grace period, a callback that ends on its signal must still not count as cut off, and
- * the last writes still need their round trip.
+ * The minimum wait, even if the grace period is used up. A callback that returns as soon as its signal aborts must not
+ * be reported as cut off, and the last writes need one round trip.
  */
 export const MIN_DRAIN_MS = 100;
 
@@ -18,13 +18,13 @@ export function writesLeftMs(graceMs: number, usedMs: number): number {
   return Math.max(graceMs - usedMs, Math.min(graceMs, MIN_DRAIN_MS));
 }
 
-/** From now on, only accepted writes and the calls of services that work while the client closes pass. */
+/** Refuses further calls, except accepted writes, releases and the calls of services with `worksWhileClosing`. */
 export function refuseCalls(core: ClientCore, errorOf: () => Error = () => closedError(false)): void {
   core.refusal ??= errorOf;
   core.writes?.stopAccepting();
 }
 
-/** Reports what is left. Returns `undefined` if there is nothing to wait for, so that `close` can go on at once. */
+/** Waits up to `ms` for accepted writes and warns about the rest. Returns `undefined` if it need not wait. */
 export function sendLastWrites(core: ClientCore, ms: number): Promise<void> | undefined {
   const { writes } = core;
   if (writes?.areOpen !== true) return undefined;

@@ -16,7 +16,7 @@ type OneOf<Union> = (Union extends unknown ? (get: () => Union) => void : never)
     : never
   : never;
 
-/** A list that is as long as there are names. That none is repeated is checked at run time. */
+/** A tuple with one element for each name in the union. Duplicates are detected at run time. */
 type ListOfAll<Name, Left = Name, List extends readonly unknown[] = readonly []> = [Left] extends [never]
   ? List
   : ListOfAll<Name, Exclude<Left, OneOf<Left>>, readonly [...List, Name]>;
@@ -36,12 +36,12 @@ export interface NamedMachine<Of extends AnyMachine> {
     : ListOfAll<keyof Of["queries"]> | ListOfFlags<keyof Of["queries"]>;
 }
 
-/** Without names, any object would match. */
+/** The case of no names is special, because every object would match an empty record type. */
 type ListOfFlags<Name extends PropertyKey> = [Name] extends [never]
   ? Readonly<Record<string, never>>
   : Readonly<Record<Name, true>>;
 
-/** The nodes check the input. */
+/** A schema that accepts everything. The nodes still validate the input. */
 export const UNCHECKED: { readonly schema: Schema } = {
   schema: { "~standard": { version: 1, validate: (value) => ({ value }) } },
 };

@@ -6,37 +6,37 @@
 
 /** Which earlier calls a call must not overtake. */
 export interface Order {
-  /** The keys that the call writes or checks. It follows the earlier calls that share one. */
+  /** The keys that the call writes or checks. The call waits for earlier calls that share a key. */
   readonly keys?: readonly string[];
-  /** Stands for all keys that begin with it. */
+  /** Stands for all keys with this prefix. */
   readonly prefix?: string;
-  /** Names that order calls as keys do. A call that waits only in a lane delays nothing outside its keys and lanes. */
+  /** Calls that share a lane stay in order. Unlike a wait for a key, a wait in a lane does not *displace* a call. */
   readonly lanes?: readonly string[];
-  /** Whether the call also follows every *displaced* call: one that waits for a key, or follows another that does. */
+  /** Whether the call also waits for every *displaced* call, which waits for a key or behind another such call. */
   readonly followsAll?: boolean;
-  /** The call also follows the calls with `keys` or a `prefix` from this position of the queue on, even long ones. */
+  /** The call also waits for all calls with `keys` or a `prefix` that were queued at or after this position. */
   readonly since?: number;
   readonly group?: Group;
 }
 
-/** Calls that may be under way side by side, because they commute, or because one sender keeps their order. */
+/** Calls of one group may be in progress together, because they commute or because their sender orders them. */
 export interface Group {
-  /** Sends the calls that the sender has gathered. A group with this method limits its calls in progress itself. */
+  /** Sends the group's batched calls. A group with this method limits the number of its calls in progress itself. */
   flush?(): void;
 }
 
-/** Called only while the queue is not empty. The input may have any shape. */
+/** Returns a command's order. Called only while the queue is not empty. `input` is not yet validated. */
 export type OrderOf = (command: string, input: unknown) => Order;
 
 /** The order of a command that declares none. */
 export const FOLLOWS_ALL: Order = { followsAll: true };
 
-/** For a command that lets no other client go on, such as a worker's heartbeat. It never waits. */
+/** For a command that never has to wait, because no other client acts on its effect, such as a heartbeat. */
 export const unordered: OrderOf = () => ({});
 
-/** Marks the options of a command that is part of a call whose turn has come. */
+/** Marks the options of a command whose call has already left the queue, so that it is not queued again. */
 export const IN_TURN: unique symbol = /* @__PURE__ */ Symbol("viewstamp.inTurn");
-/** In the options of a typed client's command, adds `followsAll`. Channels may come from another copy of the package. */
+/** Marks a command's options to add `followsAll`. Registered, so that another copy of the package can set it. */
 export const FOLLOWS: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.follows");
 
 export function inTurn<Options extends object>(options: Options | undefined): Options {

@@ -1,8 +1,8 @@
 /**
  * Provides `pagedStore`, which shows the beginning of a long list in a UI, updates it live, and loads more on request.
- * Each page is a live query of its own. The pages in `value` have fixed bounds, so a new entry pushes out no other.
- * Unless they reach the end of the list, a hidden page with an open end follows, which tells whether there is more. All
- * pages show the same position of the log, so together they contain every entry exactly once.
+ * Each page is its own live query. The pages in `value` have fixed bounds, so an insert pushes no entry out of a page.
+ * Unless they reach the end of the list, a hidden *open* page, without an upper bound, follows and determines
+ * `hasMore`. All pages show the same position of the log, so together they contain every entry exactly once.
  * @module
  */
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";
@@ -14,7 +14,7 @@ import type { Patch } from "./session/members.ts";
 import { withoutChanging, withPartsOf } from "./shared-parts.ts";
 import { environmentOf, PATCHED_THROUGH, type StoreOptions } from "./store.ts";
 
-/** What a paged store knows. */
+/** The state of a paged store. */
 export interface PagedSnapshot<Item> extends StoreSnapshot<Item[]> {
   /** Whether the list goes on after `value`. */
   readonly hasMore: boolean;
@@ -50,10 +50,10 @@ const INITIAL: PagedSnapshot<never> = /* @__PURE__ */ Object.freeze({
   hasMore: false,
 });
 
-/** How many pages a list may gain beyond those that were asked for. Further entries move behind `loadMore`. */
+/** How many pages a list may grow by through inserts. Entries beyond that are hidden until `loadMore`. */
 const MAX_GAINED_PAGES = 10;
 
-/** By each list's anchor, which is the same store for equal arguments. */
+/** Keyed by each list's anchor (see `List.#anchor`), because equal arguments give the same anchor store. */
 const lists: WeakMap<object, PagedStore<unknown>> = /* @__PURE__ */ new WeakMap();
 
 /**
@@ -80,7 +80,7 @@ export function pagedStore<Input extends { readonly page?: unknown }, Item>(
   const isSize = Number.isInteger(size) && size >= 1 && size <= MAX_PAGE_SIZE;
   checkOption(isSize, "pageSize", `a whole number from 1 to ${MAX_PAGE_SIZE}`, size);
   const storeOf = (of: object, page: PageRequest): PageStore => query.store({ ...of, page } as Input, others);
-  // An empty page ignores `after`, which here gives the list of each size an anchor of its own.
+  // A page of size 0 ignores `after`. Passing `size` there gives each page size its own anchor store.
   const anchor = storeOf(input, { size: 0, after: size });
   return lists.getOrInsertComputed(anchor, () => {
     const copy = decodeValue(encodeValue(input)) as object;
@@ -92,19 +92,19 @@ type Range = Pick<PageRequest, "after" | "through">;
 
 interface Part extends Range {
   readonly store: PageStore;
-  /** What the store had before this part followed it, which may be of any age. */
+  /** The store's snapshot before this part subscribed. It may be stale. */
   readonly before: StoreSnapshot<unknown>;
-  /** Set once an open page is in `value`, because the other pages hold too little or it ends the list. */
+  /** Set once this open page is shown in `value`, because the other pages are too short or the open page is empty. */
   isInValue?: true;
-  /** The end of the fixed page that replaces an open one. Once chosen, it stays. */
+  /** The upper bound of the fixed page that will replace this open page. It never changes once it is set. */
   end?: unknown;
 }
 
 class List {
   readonly handle: PagedStore<unknown>;
   /**
-   * An empty page, whose items are the list's patches. So the stream removes a patch in the very cut in which the other
-   * pages get its command.
+   * The store of an empty page, whose items are the list's optimistic patches. The stream updates it together with the
+   * other pages, so a patch disappears exactly when those pages include the patch's command.
    */
   readonly #anchor: PageStore;
   readonly #size: number;
@@ -118,7 +118,7 @@ class List {
   #more: "unwanted" | "wanted" | "coming" = "unwanted";
   /** The length of the list when the last page was asked for. */
   #askedAt = 0;
-  /** The last list without a gap, and the snapshots from which `#snapshot` was made. */
+  /** The last list that had no gap. `#sources` are the page snapshots from which `#snapshot` was built. */
   #whole: { readonly items: unknown[]; readonly hasMore: boolean } | undefined;
   #sources: readonly StoreSnapshot<unknown>[] = [];
   #snapshot: PagedSnapshot<unknown> = INITIAL;
@@ -149,7 +149,7 @@ class List {
     return { ...range, store, before: store.getSnapshot() };
   }
 
-  /** The stream makes all snapshots before any listener runs, so a list that is made on demand is never behind. */
+  /** Builds the snapshot on demand. It is never stale: the stream updates all pages before any listener runs. */
   #read(): PagedSnapshot<unknown> {
     const sources = [this.#anchor, ...this.#shown.map(({ store }) => store)].map((store) => store.getSnapshot());
     if (sources.length === this.#sources.length && sources.every((one, at) => one === this.#sources[at]))
@@ -169,10 +169,10 @@ class List {
         last.isInValue = true;
         if (last.end === undefined) last.end = end;
         items.push(...open.items);
-        // If its end has moved, it lacks an entry that was shown, or has one that its replacement will lack.
+        // If the open page's end has moved, the page lacks an entry that was shown, or has an entry too many.
         isCut = encodeValue(end).join() !== encodeValue(last.end).join();
       }
-      // A patch may look for a row that the view has by its identity, whichever page holds it by now.
+      // Rows keep their identity even when they move between pages, because a patch may compare rows with `===`.
       const known = patches.length === 0 ? old.value : this.#whole?.items;
       const hasMore = open !== undefined && (!last.isInValue || end !== null);
       if (!isCut) this.#whole = { items: withPartsOf(known, items) as unknown[], hasMore };
@@ -190,7 +190,7 @@ class List {
     return isSame ? old : (this.#snapshot = Object.freeze(snapshot));
   }
 
-  /** A patch that throws is left out, and reported as a listener's exception is. */
+  /** A patch that throws is skipped, and its error is rethrown as an uncaught exception. */
   readonly #patched = (value: unknown, patch: Patch): unknown => {
     try {
       return this.#failedPatches.has(patch) ? value : patch(value);
@@ -219,14 +219,14 @@ class List {
       [this.#shown, this.#coming] = [this.#coming, undefined];
       if (this.#more === "coming") this.#more = "unwanted";
     }
-    // This decides whether the open page is shown.
+    // `#read` sets `isInValue`, which `#betterParts` needs.
     this.#read();
     this.#coming ??= this.#betterParts();
     this.#follow();
     if (this.#published !== this.#read()) this.#listeners.call((this.#published = this.#snapshot));
   }
 
-  /** An error while the client is live is the query's own. */
+  /** True once the part has a fresh result. An error counts too if the anchor is live, as it is then no outage. */
   #hasArrived(part: Part): boolean {
     const snapshot = part.store.getSnapshot();
     const { isLive } = this.#anchor.getSnapshot();
@@ -234,13 +234,13 @@ class List {
     return isLive ? snapshot.error !== undefined : snapshot.value !== undefined && snapshot !== part.before;
   }
 
-  /** Splits the pages that have grown, joins those that have shrunk, and fixes the end of an open page to show. */
+  /** Splits pages that have grown, merges pages that have shrunk, and bounds an open page that is to be shown. */
   #betterParts(): Part[] | undefined {
-    // A deploy has changed the list's order, so it begins again.
+    // A deploy has changed the list's order, so the cursors are invalid and the list restarts from its first page.
     const isOutdated = ({ store }: Part): boolean => Object(store.getSnapshot().error).code === INVALID_PAGE;
     if (this.#shown.length > 1 && this.#shown.some(isOutdated)) return [this.#part({})];
     const parts: Part[] = [];
-    /** The length of the last part, if the next may join it. */
+    /** The length of the previous part if the next part may be merged with it, and otherwise `Infinity`. */
     let joinable = Infinity;
     let count = 0;
     for (const part of this.#shown) {
@@ -268,7 +268,7 @@ class List {
     return parts.every((part, at) => part === this.#shown[at]) ? undefined : parts;
   }
 
-  /** What replaces the open page, which ends at `end` and follows `count` entries. */
+  /** Returns the parts that replace the open page. That page ends at `end` and has `count` entries before it. */
   #fixed(open: Part, end: unknown, count: number): Part[] {
     if (!open.isInValue) {
       if (this.#more !== "wanted") return [open];
@@ -279,13 +279,13 @@ class List {
     return through === null ? [fixed] : [fixed, this.#part({ after: through })];
   }
 
-  /** Follows exactly the stores that the list needs while it has a listener. */
+  /** Subscribes to the stores that the list needs and unsubscribes from the rest. Without listeners it needs none. */
   #follow(): void {
     const parts = [...this.#shown, ...(this.#coming ?? [])];
     const needed = this.#listeners.size === 0 ? [] : [this.#anchor, ...parts.map(({ store }) => store)];
     for (const store of needed) {
       if (this.#followed.has(store)) continue;
-      // The first call of a listener reports no change.
+      // `subscribe` calls the listener at once, before the store is in `#followed`. That call is ignored.
       this.#followed.set(
         store,
         store.subscribe(() => this.#followed.has(store) && this.#changed()),

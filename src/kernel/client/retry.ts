@@ -51,8 +51,8 @@ const FIRST_RETRY_MS = 100;
 export const MAX_RETRY_MS = 5000;
 
 /**
- * Whether a retry may succeed. A command that timed out may have run, so only an idempotent one may be repeated.
- * A caller that passes `exceptions` to the table gives its reason in a comment.
+ * Whether a retry may succeed. A command that timed out may have run, so repeat it only if it is idempotent.
+ * `exceptions` overrides `IS_TRANSIENT`; a caller that passes it should say why in a comment.
  */
 export function isTransient(error: unknown, exceptions: Partial<typeof IS_TRANSIENT> = {}): boolean {
   return error instanceof ViewstampError && (exceptions[error.code] ?? IS_TRANSIENT[error.code]) === true;

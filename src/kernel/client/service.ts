@@ -1,7 +1,7 @@
 /**
  * Defines `ClientService`, by which a built-in service tells a client about its machine's calls, such as which of them
  * depend on the session. The client itself knows no machine by name: the code that starts it passes one such object for
- * each service. It applies to every machine of that name, whether or not the client has listed it.
+ * each service. The object applies to any machine of that name, whether or not the client has listed it.
  * @module
  */
 
@@ -18,7 +18,7 @@ export interface CalledMachine extends MachineVersion {
 /**
  * - `none`: the command means the same in every session.
  * - `bound`: the command's effect belongs to its session, as an ephemeral key does.
- * - `holds`: the command may also take something like a lock, which the client cannot see.
+ * - `holds`: the command may also acquire something for the session, such as a lock, without the client knowing.
  */
 export type SessionUse = "none" | "bound" | "holds";
 
@@ -28,18 +28,18 @@ export interface ClientService {
   /** Lets a client call the machine without listing it. */
   readonly machine?: CalledMachine;
   /**
-   * `undefined` leaves the answer to the machine's definition. `isUsersMachine` means that the client has listed a
-   * definition that has this name, but none of a built-in machine's client methods.
+   * Returns `undefined` to let the machine's definition decide. `isUsersMachine` is true if the client has listed a
+   * user's machine that has this service's name.
    */
   sessionUse(command: string, input: unknown, isUsersMachine: boolean): SessionUse | undefined;
-  /** Whether the service's client makes this command itself, and again if need be. `close` does not wait for it. */
+  /** True for a command that the service's client sends and retries by itself. `close` does not wait for it. */
   isOwnCommand?(command: string): boolean;
-  /** Whether a command that names its session ends something that the session holds, and so needs no free slot. */
+  /** True if the command releases something that its `session` holds. It is then exempt from `maxOutstanding`. */
   endsWork?(input: unknown): boolean;
-  /** Whether calls still pass once the client refuses new ones, for as long as the session lasts. */
+  /** Whether a closing client still sends this service's calls, for as long as the session lasts. */
   readonly worksWhileClosing?: boolean;
-  /** A sentence for `SessionExpired`, without its full stop. It is left out unless one of `Holds` had begun. */
+  /** Added to a `SessionExpired` message if a hold was open (see `Holds`). A sentence without its full stop. */
   readonly sessionLoss?: string;
-  /** For errors about a typed client's arguments, by `machine.call`. */
+  /** Examples for the errors about a typed client's arguments, keyed by `machine.call`. */
   readonly examples?: Examples;
 }

@@ -9,14 +9,14 @@ import { unlessThrown } from "../util/unless-thrown.ts";
 type Fields = Record<string, unknown>;
 type Entry = readonly [key: unknown, field: unknown];
 
-/** Equal values have equal texts. A value that cannot be encoded has none. */
+/** Returns the value's encoding as text, for comparisons. Returns `undefined` if the value cannot be encoded. */
 export function textOf(value: unknown): string | undefined {
   return unlessThrown(() => encodeValue(value).toBase64());
 }
 
 /**
- * Returns a value equal to `next` that reuses the equal objects of `old`: the one at the same place, or else one from
- * anywhere. It changes neither value.
+ * Returns a value equal to `next` that reuses equal objects of `old`, preferably from the same position. Changes
+ * neither argument.
  */
 export function withPartsOf(old: unknown, next: unknown): unknown {
   let parts: Map<string | undefined, unknown> | undefined;
@@ -53,13 +53,13 @@ export function withPartsOf(old: unknown, next: unknown): unknown {
     } else if (Object(before) === before && textOf(before) === (textOf(after) ?? null)) return before;
     return after === next ? shared : (find(after) ?? shared);
   };
-  // Only a patch can make a cycle, which overflows the stack.
+  // An optimistic patch may have created a cycle, which overflows the stack. Nothing is shared then.
   return unlessThrown(() => share(old, next)) ?? next;
 }
 
 /**
- * Returns what `patch` makes of `value`. If it changes that in place, the changes go to a copy, because they would
- * outlast their command, and no view would notice them. It gets no copy at first, so that it can find a row by identity.
+ * Returns `patch(value)`. If `patch` mutates `value`, the result is cloned and the mutation undone: it would outlast
+ * its command, and no UI would notice it. `patch` gets the original, so that it can find a row by identity.
  */
 export function withoutChanging(value: unknown, patch: (value: unknown) => unknown): unknown {
   const saved = new Map<unknown, Entry[]>();

@@ -5,7 +5,7 @@
  */
 
 export interface CallTracer {
-  /** Returns a promise that settles as that of `send` does. It may pass `send` an input that names its spans. */
+  /** Calls `send` and settles with its result. It may pass `send` an input that carries trace context. */
   call<Result>(
     machine: string,
     name: string,
@@ -19,7 +19,7 @@ export interface CallTracer {
 const KEY = Symbol.for("viewstamp.tracing");
 const shared = globalThis as { [KEY]?: CallTracer | undefined };
 
-/** It is global because tracing is often set up by a preloaded script, which has another copy of this package. */
+/** Stored on `globalThis`, because a preloaded script with another copy of this package often sets up tracing. */
 export const callTracing: { tracer: CallTracer | undefined } = {
   get tracer() {
     return shared[KEY];

@@ -1,7 +1,7 @@
 /**
  * Retries a call during a rolling deploy, until the cluster has switched to the machine version that the call needs.
- * The old code refuses such a call with `WrongMachine`. Each try is a call of its own, so the client's later commands
- * do not wait for it.
+ * The old code refuses such a call with `WrongMachine`. Each attempt is a separate call, so the client's later commands
+ * do not wait for the retries.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";
@@ -19,7 +19,7 @@ interface Client {
 }
 
 const FIRST_WAIT_MS = 50;
-/** Each try of a command takes a log entry. */
+/** The backoff grows to this, because each attempt of a command takes a log entry. */
 const MAX_WAIT_MS = 500;
 
 export function sendUntilSwitch(
@@ -35,11 +35,11 @@ export function sendUntilSwitch(
   const fail = (error: unknown): void => {
     const waitMs = backoffMs(FIRST_WAIT_MS, tries++, { maxMs: MAX_WAIT_MS });
     const leftMs = endsAt - environment.now() - waitMs;
-    // A try without time for its answer would turn the refusal into a timeout with an unknown outcome.
+    // An attempt too close to the deadline would turn this clear refusal into a timeout with an unknown outcome.
     if (!hasCode(error, "WrongMachine") || leftMs < waitMs) return reject(error);
     const session = client.peekSession()?.id;
     void sleep(environment, waitMs, signal).then(() => {
-      // The call may rely on what the session held.
+      // The call is not retried in a new session, because it may rely on something that the old session held.
       if (session !== undefined && session !== client.peekSession()?.id) reject(error);
       else send({ ...options, timeoutMs: leftMs }, fail);
     });

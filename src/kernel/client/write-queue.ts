@@ -3,10 +3,10 @@
  * are sent at once. But a call may take several commands, as when it deletes a large prefix, and later calls must not
  * overtake it. They wait in this queue.
  *
- * A call waits for the earlier calls that its `Order` names, and for no others. It is *displaced* if it waits for a
- * key, or behind a call that does. There is one exception, which lasts a round trip: most calls on a prefix take one
- * command, and while only such calls are under way, no write of a key passes a displaced one. A call leaves the queue
- * when the session has its last command.
+ * A call waits for the earlier calls that its `Order` names. It is *displaced* if it waits for a key, or behind a
+ * displaced call. A running call is *brief* if it is on a prefix and may need only one command, and otherwise *long*.
+ * While all running calls are brief, which lasts a round trip, a new call with keys also waits behind any displaced
+ * call. A call leaves the queue once the session has its last command.
  * @module
  */
 import { decodeCall, encodeCall } from "../protocol/calls.ts";
@@ -22,11 +22,11 @@ import { callTracing } from "./tracing.ts";
 export const MAX_WAITING_CALLS = 100_000;
 export const MAX_WAITING_BYTES: number = 64 * 1024 * 1024;
 
-/** What a call tells the queue once it is under way. Its outcome ends the turn in any case. */
+/** Lets a running call report its progress to the queue. The turn also ends when the call settles. */
 export interface Turn {
-  /** The call needs its place no longer. */
+  /** Lets later calls proceed before this call has settled. */
   end(): void;
-  /** A call on a prefix needs more than one command. */
+  /** Called when a call on a prefix turns out to need more than one command. */
   prolong(): void;
 }
 
@@ -36,7 +36,7 @@ export interface QueuedCall<Result> {
   readonly bytes: number;
   /** Whether `close` waits for the call. */
   readonly isWrite: boolean;
-  /** Gets the options with the time that is left. Each of its commands must be marked with `inTurn`. */
+  /** Starts the call. `timeoutMs` is the remaining time. The options of each command must be marked with `inTurn`. */
   readonly send: (options: CommandOptions, turn: Turn) => Promise<Result>;
 }
 
@@ -50,14 +50,14 @@ interface Place {
 interface Waiting extends Place {
   state: WaitState;
   readonly bytes: number;
-  /** As for a command that waits in the session; see `Holds`. */
+  /** See `Call.mayOutliveSession`. */
   readonly mayOutliveSession: (() => boolean) | undefined;
   readonly start: () => void;
   readonly reject: (error: unknown) => void;
   readonly unwatch: () => void;
 }
 
-/** The first service that needs the queue makes it, so that other clients' bundles lack it. */
+/** Creates the queue on first use, so that it stays out of the bundles of clients that never need it. */
 export function writeQueueOf(core: ClientCore): WriteQueue {
   return (core.queue ??= new WriteQueue(core)) as WriteQueue;
 }
@@ -71,7 +71,7 @@ export class WriteQueue implements CallOrder {
   readonly #runningNames: Map<Group | undefined, Names> = new Map();
   /** The positions of the waiting and running calls that have `keys` or a `prefix`. */
   readonly #keyed: Set<number> = new Set();
-  /** The calls that have waited here, and whose outcome is one round trip away. */
+  /** The calls that were started after a wait and have not settled. Calls that became long are removed. */
   readonly #inFlight: Set<Place> = new Set();
   #position = 0;
   #displaced = 0;
@@ -126,7 +126,7 @@ export class WriteQueue implements CallOrder {
   }
 
   /**
-   * Begins a call in its turn, which may be now. Its options must be valid, and must not change.
+   * Starts the call now, or queues it behind the calls that it must follow. Its options must be valid and not change.
    * @throws the reason of its signal, or `Overloaded`, if the call would have to wait
    */
   run<Result>(call: QueuedCall<Result>): Promise<Result> {
@@ -144,12 +144,12 @@ export class WriteQueue implements CallOrder {
 
   #stateOfNew(order: Order): WaitState | undefined {
     if (this.isEmpty) return undefined;
-    // If calls on prefixes lined up too, a series of them and of writes would take a round trip for each pair.
+    // Only calls with keys wait here. Otherwise, alternating prefix calls and writes would take a round trip a pair.
     if (this.#displaced > 0 && this.#long === 0 && order.keys !== undefined) return "displaced";
     return this.#stateBehind(this.#waitingNames, this.#displaced > 0, { order, position: Infinity });
   }
 
-  /** Why a call must wait for the running calls and for the waiting ones `ahead` of it, if it must. */
+  /** Returns why a call must wait for a running call or a waiting call `ahead` of it, or else `undefined`. */
   #stateBehind(ahead: Names, isAnyDisplaced: boolean, { order, position }: Place): WaitState | undefined {
     if (isAnyDisplaced && order.followsAll) return "displaced";
     const others = [ahead];
@@ -222,7 +222,7 @@ export class WriteQueue implements CallOrder {
     return outcome;
   }
 
-  /** A drain may visit every waiting call, so the events of one moment share it. Fake timers do not stop a promise. */
+  /** Coalesces drains, since each may visit every waiting call. Uses a promise, which fake timers do not delay. */
   #drainSoon(schedule: (drain: () => void) => unknown = (drain) => Promise.resolve().then(drain)): void {
     if (this.#isDrainDue || this.#waiting.size === 0) return;
     this.#isDrainDue = true;
@@ -238,9 +238,9 @@ export class WriteQueue implements CallOrder {
       if (state === undefined) {
         const { group } = waiting.order;
         for (const other of this.#runningNames.keys()) if (other !== group) other?.flush?.();
-        // A long call gathers more calls than the client could send at once.
+        // More calls may have queued behind a long call than `maxOutstanding` allows, so they start in batches.
         if (this.#inFlight.size > 0 && this.#core.isCrowded && group?.flush === undefined) return;
-        // A session that has run out ends here, and takes the calls that relied on it along.
+        // Reading `session` ends an expired session, which rejects the waiting calls that relied on it.
         void this.#core.session;
         if (this.#remove(waiting)) waiting.start();
         continue;
@@ -257,7 +257,7 @@ export class WriteQueue implements CallOrder {
     this.#remove(waiting);
     this.#keyed.delete(waiting.position);
     waiting.reject(error);
-    // Microtasks run after each timer, and many calls may time out together.
+    // Many calls may time out together. A microtask would drain after each of their timers, so this drains later.
     this.#drainSoon((drain) => this.#core.environment.afterIteration(drain));
   }
 
@@ -275,7 +275,7 @@ export class WriteQueue implements CallOrder {
   }
 }
 
-/** A call of one command. It has copies of the input and the options, which the caller may change while it waits. */
+/** Builds a call of one command. Copies the input and options, because the caller may change them meanwhile. */
 export function commandCall(
   core: ClientCore,
   ...[machine, command, input, options]: Parameters<ClientCore["execute"]>
@@ -293,7 +293,7 @@ export function msUntil({ environment }: ClientCore, endsAt: number): number {
   return Math.max(1, Math.ceil(endsAt - environment.now()));
 }
 
-/** Lets the signal and the time limit of an unsent call end it. Returns a function that stops watching them. */
+/** Calls `giveUp` when an unsent call is aborted or times out. Returns a function that cancels this. */
 export function watchUnsent(
   core: ClientCore,
   { signal }: CallOptions,

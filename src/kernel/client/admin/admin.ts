@@ -14,7 +14,7 @@ import { type ClientCredential, checkCredential } from "../options.ts";
 import { newestStatus, ownStatuses } from "./newest-status.ts";
 import { NodeRequester } from "./node-requester.ts";
 
-/** What one address answered: a status, or why there is none. */
+/** The status of the node at one address, or the error that prevented it. */
 export type StatusAnswer =
   | { readonly url: string; readonly status: NodeStatus; readonly error: undefined }
   | { readonly url: string; readonly status: undefined; readonly error: ViewstampError };

@@ -27,7 +27,7 @@ export interface DownloadOptions {
   readonly environment: Environment;
   readonly transport: Transport;
   readonly credential?: ClientCredential | undefined;
-  /** The limit for the first chunk, and between chunks. */
+  /** The time limit for the first chunk, and between chunks. */
   readonly timeoutMs: number;
   /** Receives the chunks in order. The next chunk is requested once the promise has resolved. */
   readonly take: (chunk: Uint8Array) => Promise<void>;
@@ -71,7 +71,7 @@ export async function downloadState(options: DownloadOptions): Promise<Downloade
     } catch (error) {
       // Nodes that timed out may only be far away, so they get another round with more time.
       const isSilent = answers.every(({ error }) => error !== undefined && error.code !== "Timeout");
-      // A timeout is the caller's own limit.
+      // `Timeout` means that the caller's `timeoutMs` has passed, so it is not retried.
       if (isBegun || !isTransient(error, { Timeout: false })) throw error;
       // The deadline shortened the last round, so the error of the previous round is more informative.
       if (isSilent || environment.now() + RETRY_MS > end) throw left < statusMs ? (before ?? error) : error;
@@ -83,7 +83,7 @@ export async function downloadState(options: DownloadOptions): Promise<Downloade
   }
 }
 
-/** The options once a credential function has been called. */
+/** The options, with a credential function replaced by its result. */
 type Resolved = DownloadOptions & { readonly credential: string | undefined };
 
 async function downloadFromPrimary(answers: readonly StatusAnswer[], options: Resolved): Promise<DownloadedState> {
@@ -160,7 +160,7 @@ async function downloadOver(
 
   const status = await askStatus();
   const machines = versionsIn(status);
-  // Only a node with a secret has the list.
+  // Only a node with a secret reports `anonymous`.
   const isSecured = status.anonymous !== undefined && status.allowsAnonymous !== true;
   for (let first: Viewstamp | undefined; ; chunks++) {
     const { at, index, isEnd, body } = await ask({ type: "copy", next: chunks }, "copied");
@@ -176,7 +176,7 @@ async function downloadOver(
   }
 }
 
-/** A restored cluster begins with these versions, and a node of the kernel needs its system machine among them. */
+/** The versions with which a restored cluster starts. A kernel-only node needs its system machine among them. */
 function versionsIn({ machines, kernelLevel }: NodeStatus): MachineVersion[] {
   const versions = machines.map(({ name, version }) => ({ name, version }));
   return kernelLevel === undefined ? versions : [...versions, { name: KERNEL_MACHINE, version: kernelLevel }];

@@ -6,11 +6,11 @@
 import type { NodeStatus } from "../../protocol/client-messages.ts";
 import { isForming, namedCluster, type Sightings, severalClusters } from "../connection/named-cluster.ts";
 
-/** What the addresses of a list have answered. */
+/** The status from each address, if it answered. */
 type Answers = readonly { readonly url: string; readonly status?: NodeStatus | undefined }[];
 
 /**
- * The statuses of the cluster that the addresses name, for a command that acts on that cluster.
+ * Returns the statuses of the cluster to which most addresses belong, for a command that acts on that cluster.
  * @throws {ViewstampError} `WrongCluster`
  */
 export function ownStatuses(answers: Answers): NodeStatus[] {
@@ -21,7 +21,7 @@ export function ownStatuses(answers: Answers): NodeStatus[] {
   return statuses.filter(({ clusterId }) => clusterId === (named ?? ""));
 }
 
-/** For a report, which describes some cluster even if the addresses name none. */
+/** Like `ownStatuses`, but returns all statuses if no cluster has the most addresses, so a report is never empty. */
 export function reportedStatuses(answers: Answers): NodeStatus[] {
   const named = namedCluster(sightingsOf(answers));
   return answers.flatMap(({ status }) => (status === undefined || (named && status.clusterId !== named) ? [] : status));
@@ -33,8 +33,8 @@ function sightingsOf(answers: Answers): Sightings {
 }
 
 /**
- * Returns the status with the newest view, or `undefined` if no view is known. Views of different clusters do not
- * compare. If the nodes belong to several, as when a restore left one out, only clusters with an active primary count.
+ * Returns the status with the newest view, if any. View numbers of different clusters are not comparable, and a restore
+ * can leave nodes of two clusters. So if any cluster has an active primary, only such clusters count.
  */
 export function newestStatus(statuses: readonly NodeStatus[]): NodeStatus | undefined {
   const served = new Set(

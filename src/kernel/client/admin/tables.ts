@@ -31,7 +31,7 @@ export async function listTables(ask: Ask): Promise<TableInfo[]> {
 export interface RowPage {
   readonly rows: readonly RowText[];
   readonly next: string | undefined;
-  /** Whether this first page begins after `from`, because no key is `from` or begins with its parts. */
+  /** True if this first page starts past `from`, because no key equals `from` or has it as a prefix. */
   readonly isPastKey: boolean;
   readonly isIndex: boolean;
 }
@@ -58,20 +58,20 @@ function text(value: unknown): string {
   return JSON.stringify(toJson(value));
 }
 
-/** The key of an index is `[parts, key]`. */
+/** True if `key` equals `from` or starts with its parts. The key of an index entry is `[parts, key]`. */
 function isFoundBy(from: unknown, key: unknown): boolean {
   if (!Array.isArray(from)) return from === key;
   const begins = (parts: unknown): boolean => Array.isArray(parts) && text(parts.slice(0, from.length)) === text(from);
   return begins(key) || begins((key as unknown[])[0]);
 }
 
-/** The first part of a key or of an index's entry. Digits are a string or a number, as in the key `sample`. */
+/** Parses the first part of a composite key. Digits become a string or a number, to match the key `sample`. */
 function partOf(typed: string, sample: unknown): unknown {
   const mayBeJson = /^(["{]|-?\d+(\.\d+)?(e[+-]?\d+)?$)/i.test(typed);
   return mayBeJson ? keyOf(typed, typeof [sample].flat(2)[0]) : typed;
 }
 
-/** A key is JSON, but a string needs no quotes and a bigint no tag. An empty table has no type of key. */
+/** Parses a key as JSON, but a string needs no quotes and a bigint no tag. An empty table has no `keyType`. */
 function keyOf(text: string, keyType: string): unknown {
   if (text === "" || keyType === "undefined") return undefined;
   if (keyType === "string" && !text.startsWith('"')) return text;

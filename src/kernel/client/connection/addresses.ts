@@ -14,7 +14,7 @@ interface Known {
   readonly url: string;
   /** Why the last dial failed. `undefined` before the first dial and after a successful handshake. */
   failure: string | undefined;
-  /** Whether that dial was turned away. One that was slow or broke off may only show that this process was busy. */
+  /** Whether the last dial was rejected. A timeout or disconnect does not count: this process may have been busy. */
   isTurnedAway?: boolean;
   /** Set if the node at this address refuses this client permanently. */
   rejection: ViewstampError | undefined;
@@ -24,7 +24,7 @@ interface Known {
 const MAX_ADVERTISED = 128;
 
 export class Addresses {
-  /** By canonical URL: first the given addresses, then those of the newest cluster info. */
+  /** Keyed by canonical URL: first the given addresses, then those of the newest cluster info. */
   readonly #known = new Map<string, Known>();
   readonly #given: ReadonlySet<string>;
   /**
@@ -56,10 +56,7 @@ export class Addresses {
     return [...this.#given].every((url) => /^wss?:\/\/(localhost|127(\.\d+){3}|\[::1\])[:/]/.test(url));
   }
 
-  /**
-   * The addresses at which the primary may be reachable: where it answered or was given, and the one that it
-   * advertises.
-   */
+  /** The primary's possible addresses: the one in `#byId`, and the one that the primary advertises. */
   routesTo(info: ClusterInfo): string[] {
     const names = new Set([this.#byId.get(info.primary), canonicalUrl(info.primaryUrl)]);
     return [...names].flatMap((name) => this.#known.get(name ?? "")?.url ?? []);
@@ -78,8 +75,8 @@ export class Addresses {
   ofPrimary(info: ClusterInfo): string | undefined {
     const seen = this.#known.get(this.#byId.get(info.primary) ?? "");
     const advertised = this.#known.get(canonicalUrl(info.primaryUrl) ?? "");
-    // Behind a proxy the advertised address is useless, so it is used only after the known one has failed, as when a
-    // node moves.
+    // Behind a proxy the advertised address is unreachable. So it is preferred only after the known address has failed,
+    // as it does when a node moves.
     const isMoved = seen?.failure !== undefined && advertised !== undefined && advertised.failure === undefined;
     const best = isMoved ? advertised : (seen ?? advertised);
     return best?.rejection === undefined ? best?.url : undefined;
@@ -137,20 +134,18 @@ export class Addresses {
     return all.find(({ rejection }) => rejection?.code === "Unauthorized")?.rejection;
   }
 
-  /** The given addresses other than `own`, if each of them leads to another cluster. Otherwise none. */
+  /** Returns the given addresses other than `own` if all of them lead to another cluster, and otherwise `[]`. */
   foreignBesides(own: string): string[] {
     const others = [...this.#known.values()].slice(0, this.#given.size).filter(({ url }) => url !== own);
     return others.every(({ rejection }) => rejection?.code === "WrongCluster") ? others.map(({ url }) => url) : [];
   }
 
-  /**
-   * Nodes may be restarted with other settings, so the client fails again only after each node has refused it again.
-   */
+  /** Nodes may restart with other settings, so the client gives up again only after each node has refused anew. */
   forgetRejections(): void {
     for (const known of this.#known.values()) known.rejection = undefined;
   }
 
-  /** Whether the last dial of every address was turned away. */
+  /** Whether the last dial of every address was rejected. */
   get areAllMissing(): boolean {
     return [...this.#known.values()].every(({ isTurnedAway }) => isTurnedAway);
   }

@@ -10,7 +10,7 @@ import type { ClientLink } from "./link.ts";
 export type Candidate = { readonly link: ClientLink } & (
   | /** Asks a node for the primary. When the timer fires, the probe becomes `slow`. */
   { readonly purpose: "probe"; readonly timer: Timer | undefined }
-  /** A probe that stays open while other addresses are dialed. The first to answer counts. */
+  /** A probe that stays open while other addresses are dialed. The first answer is used. */
   | { readonly purpose: "slow"; readonly since: number }
   /** A probe that has answered with `info`, and waits while the other addresses are asked for their clusters. */
   | { readonly purpose: "answered"; info: ClusterInfo }
@@ -19,9 +19,7 @@ export type Candidate = { readonly link: ClientLink } & (
    * dialed.
    */
   | { readonly purpose: "failover"; readonly info: ClusterInfo; readonly urls: string[] }
-  /**
-   * Tries the primary's own address while the current connection is relayed. It is `ready` once the primary accepts it.
-   */
+  /** Dials the primary itself while the current connection is relayed. Becomes `ready` once the primary accepts. */
   | { readonly purpose: "direct" }
   | { readonly purpose: "ready" }
 );
@@ -42,7 +40,7 @@ export class Candidates {
     return matching as Extract<Candidate, { purpose: Wanted }>[];
   }
 
-  /** The link that has this purpose. The client asks on each send, so the usual empty case allocates nothing. */
+  /** Returns the link with this purpose. Called on every send, so the usual empty case allocates nothing. */
   find(purpose: Purpose): ClientLink | undefined {
     return this.#byLink.size === 0 ? undefined : this.all(purpose)[0]?.link;
   }
@@ -53,7 +51,7 @@ export class Candidates {
     this.#byLink.set(candidate.link, candidate);
   }
 
-  /** Leaves the link open. Returns whether it was a candidate. */
+  /** Removes the candidate without closing its link. Returns whether the link was a candidate. */
   remove(link: ClientLink): boolean {
     const candidate = this.#byLink.get(link);
     if (candidate?.purpose === "probe") candidate.timer?.cancel();

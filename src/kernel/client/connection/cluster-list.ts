@@ -84,7 +84,7 @@ export function normalizeAddress(text: string, option = "cluster"): string {
 }
 
 /**
- * Comes before any parsing, because a password may contain the separators, and errors quote the pieces between them.
+ * Must run before parsing: a password may contain separators, and a parse error would then quote a piece of it.
  * @throws {ViewstampError} `InvalidOptions`
  */
 export function refusePassword(addresses: unknown, option: string): void {
@@ -138,8 +138,7 @@ function entriesOfObject(cluster: unknown, transport: Transport | undefined): Gi
 }
 
 function entriesOf(text: string, option: string): GivenAddress[] {
-  // The brackets of a JSON or YAML array. An IPv6 address also starts with a bracket, but a list of them ends with a
-  // port.
+  // Strips the brackets of a JSON or YAML array. A list of IPv6 addresses also starts with `[`, but ends in a port.
   const list = unquoted(text.trim()).replace(/^\[(.*)\]$/s, "$1");
   const parts = list.split("=").map((piece) => piece.trim());
   return parts

@@ -25,7 +25,7 @@ export class DemotableTimers implements Environment {
     return this.#foreground === undefined;
   }
 
-  /** Makes every timer a background one, now and later. */
+  /** Turns all current and future timers into background timers. */
   demote(): void {
     for (const one of this.#foreground ?? []) {
       one.timer.cancel();

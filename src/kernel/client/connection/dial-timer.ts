@@ -10,8 +10,8 @@ import { Backoff, MAX_BACKOFF_MS } from "./backoff.ts";
 /** Up to this many failed dials in a row are delayed only by `Backoff`. A failover needs no more dials than that. */
 const QUICK_DIALS = 6;
 /**
- * Among those, a dial that a known cluster refuses counts only this much, so that they last through a restart of all
- * nodes. It costs the nodes nothing, and a browser never reports a refusal.
+ * A refused connection counts as only this fraction of a quick dial, so that the quick dials last through a restart of
+ * all nodes. Such a dial costs the nodes nothing. Browsers never report refusals, so this causes no throttling.
  */
 const REFUSED_WEIGHT = 1 / 4;
 /** A short outage is over within this many further dials. */
@@ -21,10 +21,7 @@ const OUTAGE_MAX_MS = 3000;
 
 /** A primary that answers BUSY for this long may be cut off from the other nodes, so the client asks them. */
 const BUSY_MS = 200;
-/**
- * After this many such probes the wait doubles, because thousands of probing clients would delay the primary's
- * recovery.
- */
+/** After this many such probes the wait doubles, because thousands of probing clients would delay the recovery. */
 const QUICK_BUSY_PROBES = 5;
 const MAX_BUSY_DOUBLINGS = 4;
 
@@ -33,7 +30,7 @@ const FULL_MS = 1000;
 const MAX_FULL_MS = 16_000;
 
 export class DialTimer {
-  /** The dials in a row that reached no node, by their weights. */
+  /** The weighted count of consecutive dials that reached no node. */
   failedDials = 0;
   /** The refusals by full nodes since a primary last accepted this client. */
   fullRefusals = 0;

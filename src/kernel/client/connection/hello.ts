@@ -14,7 +14,7 @@ export interface Greeting {
   readonly credential: string | undefined;
   /** The machines that the client calls. An operator's client calls none, so every cluster accepts it. */
   readonly machines?: readonly MachineVersion[];
-  /** For a client that needs no particular machine, but must not pass for an operator's. */
+  /** For a client that needs no particular machine, but must not be mistaken for an operator's client. */
   readonly namesSystem?: boolean;
   readonly clusterId?: ClusterId | undefined;
   /** Asks a node that is not the primary to relay the connection to the primary. */
@@ -43,7 +43,7 @@ export function clientHello(greeting: Greeting): Hello {
   };
 }
 
-/** The greeting to try at a node that has refused this one with `code`, if there is another. */
+/** Returns the greeting with the next credential, if the node refused the credential and there is another. */
 export function nextGreeting(refused: Greeting, code: ErrorCode): Greeting | undefined {
   const credential = code === "Unauthorized" ? otherCredentials(refused.credential) : undefined;
   return credential === undefined ? undefined : { ...refused, credential };

@@ -13,7 +13,7 @@ const MAX_LINKS = 2;
 type Answered = (xid: number, body: Uint8Array, thrown: Thrown | undefined) => void;
 
 export class LateAnswers {
-  /** The xids of the queries that each connection owes an answer to. */
+  /** For each connection, the xids of its unanswered queries. */
   readonly #owed: Map<ClientLink, Set<number>> = new Map();
   readonly #answered: Answered;
 

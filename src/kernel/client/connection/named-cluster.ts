@@ -1,9 +1,9 @@
 /**
- * Decides which cluster a client's list of addresses means, if they lead to different ones. An address can outlive its
- * node and be reused by another cluster, which would grant the same locks again. The cluster to which most of the
- * addresses belong wins.
+ * Decides which cluster a client's list of addresses means, if they lead to different clusters. An address can outlive
+ * its node and be reused by another cluster, whose state is unrelated. The cluster to which most of the addresses
+ * belong wins.
  *
- * Usually the first node that answers has most of the addresses in its view, and no other is asked. Otherwise, as
+ * Usually the first node that answers has most of the addresses in its view, and no other node is asked. Otherwise, as
  * behind proxies, the client asks every address before it sends a call.
  * @module
  */
@@ -12,13 +12,13 @@ import { canonicalUrl } from "./cluster-list.ts";
 
 /** What the node at one address says of its cluster. */
 export interface Sighting {
-  /** Empty if the node has none yet. Such nodes count as one cluster, since they may be about to create it. */
+  /** Empty if the node has no cluster yet. Such nodes count as one cluster, since they may be about to create it. */
   readonly clusterId: string;
   /** The addresses of that cluster's nodes. */
   readonly urls: readonly string[];
 }
 
-/** By the addresses of a list; `undefined` where no node has answered. */
+/** Keyed by address. The value is `undefined` if no node has answered there. */
 export type Sightings = ReadonlyMap<string, Sighting | undefined>;
 
 /** Whether most of the `given` addresses are among a cluster's own `urls`, so that no other node need be asked. */
@@ -27,8 +27,8 @@ export function coversMost(urls: readonly string[], given: readonly string[]): b
 }
 
 /**
- * The cluster that most of the addresses belong to, or `undefined` if no single one has the most. A silent address
- * belongs to each cluster that lists it. Between equals, the cluster that lists more of the addresses wins.
+ * Returns the cluster with the most addresses. A silent address counts for each cluster that lists it. A tie goes to
+ * the cluster whose view lists more of the addresses. Returns `undefined` if that is a tie too.
  */
 export function namedCluster(sightings: Sightings): string | undefined {
   const all = [...sightings];
@@ -48,7 +48,7 @@ export function isDecided(sightings: Sightings): boolean {
   return ids.some((id) => id !== undefined && 2 * ids.filter((other) => other === id).length > ids.length);
 }
 
-/** Whether some address has no cluster yet. The list may then name a cluster as soon as that node has joined one. */
+/** Whether some node has no cluster yet. A tie may then resolve itself once that node has joined a cluster. */
 export function isForming(sightings: Sightings): boolean {
   return [...sightings.values()].some((seen) => seen?.clusterId === "");
 }

@@ -9,10 +9,7 @@ export const REDIAL_MS = 1000;
 const RELAY_REDIAL_MS = 250;
 /** The maximum number of dials to one address that the transport has not completed, as during a slow DNS look-up. */
 const MAX_DIALING = 2;
-/**
- * A long dial counts toward that maximum until it has been slow for this long, when any other would have
- * timed out.
- */
+/** A long dial stops counting toward `MAX_DIALING` after this long, when a normal dial would have timed out. */
 const LONG_COUNTS_MS = 1500;
 
 /**
@@ -36,12 +33,10 @@ export interface DialHistory {
 export interface DialState {
   readonly now: number;
   readonly route: Route;
-  /** All addresses, and those of them that the user gave. */
+  /** `known` has all addresses, and `given` those that the user gave. */
   readonly known: readonly string[];
   readonly given: readonly string[];
-  /**
-   * The primary of the newest view, if one is known. `url` is absent if it has no address or its address has failed.
-   */
+  /** The primary of the newest view, if one is known. `url` is absent if its address is unknown or has failed. */
   readonly primary: { readonly url: string | undefined } | undefined;
   readonly current: CurrentNode | undefined;
   readonly slowDials: readonly SlowDial[];
@@ -54,7 +49,7 @@ interface SlowDial {
   readonly url: string;
   readonly since: number;
   readonly isDialing: boolean;
-  /** It outlasts the usual limits, to keep its place in a listen queue. */
+  /** True if the dial has an extended timeout, so that it keeps its place in a busy node's listen queue. */
   readonly isLong: boolean;
 }
 
@@ -114,11 +109,9 @@ export function wayToPrimary(state: DialState): string | undefined {
   const { now, route, primary, current, history } = state;
   if (current?.role === "busy" || current?.role === "deposed") return undefined;
   if (current !== undefined && isPrimaryOutOfReach(state)) {
-    // If the client has reached the primary directly before, a failed dial suggests that the primary is dead and not
-    // merely unreachable.
+    // After a direct connection, a failed dial suggests a dead primary, so a relay is requested less often.
     const isDue = now - history.relayAskedAt >= (route === "direct" ? REDIAL_MS : RELAY_REDIAL_MS);
-    // The current node may have died without closing its connection, so another address is tried after each failed dial
-    // to it.
+    // The current node may have died silently, so after a failed dial to it, another address is tried.
     const hasJustFailed = state.hasDialFailed && history.lastUrl === current.url;
     return isDue && !hasJustFailed && !isSlow(state, current.url) ? current.url : undefined;
   }
@@ -142,7 +135,7 @@ function isSlow({ slowDials, now }: DialState, url: string): boolean {
   return slowDials.some((dial) => dial.url === url && dial.since > now - REDIAL_MS);
 }
 
-/** A second dial helps at a load balancer. At a node's own address it only lengthens the queue. */
+/** True if `url` has too many unfinished dials. A second helps at a load balancer, but not at a node itself. */
 function isCrowded({ slowDials, now, route }: DialState, url: string): boolean {
   const counts = (dial: SlowDial): boolean => dial.isDialing && !(dial.isLong && now - dial.since >= LONG_COUNTS_MS);
   return slowDials.filter((dial) => dial.url === url && counts(dial)).length >= (route === "direct" ? 1 : MAX_DIALING);

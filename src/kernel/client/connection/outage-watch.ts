@@ -31,10 +31,7 @@ export class OutageWatch {
   readonly #afterMs: number;
   readonly #handlers: Handlers<[ViewstampError | undefined]>;
   #timer: Timer | undefined;
-  /**
-   * The consecutive checks that found a problem. Checks are counted and not timed, so a pause of this process adds only
-   * one.
-   */
+  /** Consecutive checks that found a problem. Counting, unlike timing, is not inflated by a pause of this process. */
   #failedChecks = 0;
 
   constructor(

@@ -11,7 +11,7 @@ import type { ClientLink, LinkEnd } from "./link.ts";
 import { coversMost, isForming, namedCluster, type Sightings, severalClusters } from "./named-cluster.ts";
 import { Survey, type SurveyOptions } from "./survey.ts";
 
-/** `isFinal`: the list names no cluster, so no other address will do either. */
+/** `isFinal` means that no cluster has the most addresses, so trying another address is pointless. */
 export type Refusal = LinkEnd & { readonly isFinal: boolean };
 
 export class OwnCluster {
@@ -21,7 +21,7 @@ export class OwnCluster {
    */
   id: ClusterId | undefined;
   readonly #given: readonly string[];
-  /** The cluster that the list named when it was last checked. */
+  /** The cluster to which most addresses belonged at the last check. */
   #named: string | undefined;
   #survey: Survey | undefined;
 
@@ -34,14 +34,14 @@ export class OwnCluster {
     return this.#survey !== undefined;
   }
 
-  /** Why the client does not use a node of this cluster, if another one has served it. */
+  /** Returns a refusal if the node's cluster differs from the cluster that has already served this client. */
   refusal({ url }: ClientLink, clusterId: ClusterId | undefined): LinkEnd | undefined {
     if (clusterId === undefined || this.id === undefined || clusterId === this.id) return undefined;
     const reason = `${url} belongs to cluster ${clusterId}, but this client first connected to cluster ${this.id}; correct the addresses, or connect a new client`;
     return { kind: "rejected", reason, rejection: new ViewstampError("WrongCluster", reason, { data: { url } }) };
   }
 
-  /** Whether the client may act on this info without asking the other addresses. A node without a view serves none. */
+  /** True if the client may use this info without a survey. A node without a view serves nothing, so it is safe. */
   admits({ url }: ClientLink, { clusterId, urls }: ClusterInfo): boolean {
     if (this.id !== undefined || clusterId === this.#named || urls.length === 0) return true;
     const isOnlyAddress = this.#given.every((given) => given === url);
@@ -50,7 +50,7 @@ export class OwnCluster {
     return true;
   }
 
-  /** Asks the other addresses, and then tells whether the client may use the cluster of `info`. */
+  /** Asks the other addresses for their clusters. Calls `done` with a refusal unless the cluster of `info` wins. */
   survey({ url }: ClientLink, info: ClusterInfo, options: SurveyOptions, done: (refusal?: Refusal) => void): void {
     const known = new Map(this.#given.map((given) => [given, given === url ? info : undefined]));
     this.#survey = new Survey(known, options, (sightings) => {

@@ -9,7 +9,7 @@ import { unlessThrown } from "../../util/unless-thrown.ts";
 
 /**
  * The `data.reason` of an `Unauthorized` error that no node has sent. `credentialFunction` is an outage: the function
- * has thrown, hung or returned no credential. `otherSubject` means that the client's user has left.
+ * has thrown, hung or returned no credential. `otherSubject` means that it returned another user's credential.
  */
 export type CredentialFault = "credentialFunction" | "otherSubject";
 
@@ -21,14 +21,12 @@ export function isCredentialFault(error: unknown, reason: CredentialFault): bool
   return error instanceof ViewstampError && error.code === "Unauthorized" && error.data["reason"] === reason;
 }
 
-/**
- * The subject of the first credential, even if no node has accepted that: the calls that wait were made for its user.
- */
+/** Remembers the first credential's subject, even before a node accepts it: waiting calls belong to that user. */
 export class OwnSubject {
   /** `null` for a caller without a credential. */
   #subject: string | null | undefined;
 
-  /** Why this credential must not be presented, if it must not. */
+  /** Returns an error if the credential is for another subject than the first credential. */
   refusalOf(credential: string): ViewstampError | undefined {
     const subject = credential === "" ? null : subjectIn(credential);
     if (this.#subject === undefined) this.#subject = subject;
@@ -41,7 +39,7 @@ export class OwnSubject {
   }
 }
 
-/** Reads the claim without verifying it. A text without one names no user, and the nodes say what is wrong with it. */
+/** Reads the `sub` claim without verifying it. Returns `undefined` for a malformed JWT, which the nodes reject. */
 function subjectIn(credential: string): string | undefined {
   const subject: unknown = unlessThrown(() => {
     const claims = Uint8Array.fromBase64(credential.split(".")[1] as string, { alphabet: "base64url" });

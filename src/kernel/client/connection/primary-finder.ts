@@ -29,7 +29,7 @@ export interface PrimaryFinderOwner {
   connectionGained(): void;
   /** The current connection is gone, so unanswered messages must be sent again. */
   connectionLost(): void;
-  /** A dial has failed, or the current connection has. */
+  /** A dial or the current connection has failed. */
   linkEnded(): void;
   /** The client is about to leave a connection that is still open. Returns whether the owner has taken it over. */
   retire(link: ClientLink): boolean;
@@ -59,11 +59,11 @@ export interface PrimaryFinderOptions {
   readonly clusterId?: ClusterId | undefined;
 }
 
-/** The limit from the dial to the first cluster info. It allows for TLS over a long distance. */
+/** The time limit from the dial to the first cluster info. It allows for TLS over a long distance. */
 const HELLO_MS = 4000;
 /**
- * The limit for one dial to each address. After a failover it may be queued behind all other clients, and a new dial
- * would start at the back. Further dials keep their short limits, in case that one was lost.
+ * The extended time limit that one dial to each address gets. After a failover, a dial may wait in the listen queue
+ * behind all other clients, and a new dial would start at the back. Further dials have the normal limit.
  */
 const LONG_DIAL_MS = 30_000;
 /** If a probe has no answer after this long, another address is dialed as well. */
@@ -83,7 +83,7 @@ const DIRECT_PAUSE_MS = 5000;
 const MAX_PAUSE_MS = 300_000;
 const NEVER: number = Number.NEGATIVE_INFINITY;
 
-/** The connection in use, and everything that ends with it. */
+/** The connection in use, and the state that is discarded with it. */
 interface Current {
   readonly link: ClientLink;
   readonly welcome: Welcome;
@@ -279,8 +279,8 @@ export class PrimaryFinder implements LinkOwner {
   }
 
   /**
-   * Listens at another node while the primary is slow to answer. Nodes push each new view to their clients, so the
-   * client learns of a failover as it happens, and keeps its connection to a primary that is only slow.
+   * Connects to a second node while the primary is slow to answer. Nodes push each new view to their clients, so the
+   * client learns of a failover at once, without dropping its connection to a primary that is only slow.
    */
   overdue(link: ClientLink): void {
     const { addresses, environment } = this.#options;
@@ -398,7 +398,7 @@ export class PrimaryFinder implements LinkOwner {
     return this.#info && this.#options.addresses.ofPrimary(this.#info);
   }
 
-  /** If `url` is the primary's address, prefers other addresses until the next view. Returns whether it is. */
+  /** Returns whether `url` is the primary's address. If so, other addresses are preferred until the next view. */
   #avoidIfPrimary(url: string): boolean {
     const isPrimary = url === this.#primaryUrl;
     if (isPrimary) this.#failedPrimary = url;
@@ -450,14 +450,14 @@ export class PrimaryFinder implements LinkOwner {
 
   /**
    * An untrusted certificate is a configuration error, unless a node has accepted this client before. Then it is
-   * treated as an outage, so that waiting calls survive a bad renewal.
+   * treated as an outage, so that waiting calls survive a botched certificate renewal.
    */
   #certificateError({ url }: ClientLink, { kind, reason }: LinkEnd): ViewstampError | undefined {
     if (kind !== "untrusted" || this.hasConnected) return undefined;
     return new ViewstampError("InvalidOptions", `${url}: ${reason}`, { data: { url } });
   }
 
-  /** The process's own node cannot serve alone, and waiting is useless if all its peers belong to another cluster. */
+  /** Returns an error if all peers of this process's node belong to another cluster, since it cannot serve alone. */
   #stranded(): ViewstampError | undefined {
     const { addresses, clusterId } = this.#options;
     if (clusterId === undefined || this.isPrimaryActive) return undefined;
@@ -476,7 +476,7 @@ export class PrimaryFinder implements LinkOwner {
     this.#owner.refusedEverywhere(error);
   }
 
-  /** Ends the link if it leads to a cluster other than the one that has served this client. Returns whether it did. */
+  /** Ends the link and returns true if it leads to another cluster than the one that has served this client. */
   #dropIfForeign(link: ClientLink, clusterId: ClusterId | undefined): boolean {
     const refusal = this.#cluster.refusal(link, clusterId);
     if (refusal !== undefined) this.#end(link, refusal);
@@ -488,10 +488,10 @@ export class PrimaryFinder implements LinkOwner {
     this.ended(link, end);
   }
 
-  /** Sends nothing to the node until the other addresses have shown that the list names its cluster. */
+  /** Leaves the link unused until a survey shows that most of the addresses belong to this node's cluster. */
   #hold(link: ClientLink, info: ClusterInfo): void {
     const { authentication, environment, transport } = this.#options;
-    // The current connection may have calls to send. After the next dial, its node is a candidate like any other.
+    // The current connection cannot wait unused, and only one survey runs at a time. So close it and dial again.
     if (link === this.link || this.#cluster.isSurveying)
       return this.#end(link, { kind: "closed", reason: "its cluster has to be checked", rejection: undefined });
     link.settled();
@@ -512,8 +512,8 @@ export class PrimaryFinder implements LinkOwner {
     if (!this.#cluster.admits(link, info)) return this.#hold(link, info);
     const current = this.#current;
     const isPrimary = info.primary === link.welcome?.node.id;
-    // Views of different clusters do not compare. After a restore, a node that was left out may know a later view of
-    // the old cluster, so a primary that answers for another cluster wins.
+    // Views of different clusters are not comparable. After a restore, a node that was left out may know a later view
+    // of the old cluster, so a primary that answers for another cluster wins.
     const isNewCluster = isPrimary && Boolean(this.#info?.clusterId) && info.clusterId !== this.#info?.clusterId;
     const knownVid = isNewCluster ? -1 : (this.#info?.vid ?? -1);
     if (info.vid >= knownVid) this.#info = info;
@@ -542,11 +542,10 @@ export class PrimaryFinder implements LinkOwner {
     if (isPrimary || current === undefined || current.link.url === link.url || info.vid > current.info.vid)
       return this.#moveTo(link, info);
     link.drop("knows no more than another node");
-    // If the newest view names the probed node as the primary, that view is out of date, and the current node may be
-    // long dead.
+    // The probed node is not the primary. If the newest known view says that it is, that view is stale.
     this.#avoidIfPrimary(link.url);
     if (info.primary === current.welcome.node.id) this.#retryDeposed();
-    // While the dials to other addresses are slow, the one node that answers at once must not receive all the probes.
+    // While other addresses are slow, pause, so that the one responsive node does not receive all the probes.
     if (this.#candidates.find("slow") !== undefined && this.#timer.backoff.isLong) this.#timer.set(REDIAL_MS);
   }
 

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** The reply bytes that may be outstanding, for commands and for queries each. A relay queues up to 16 MiB. */
+/** The reply bytes that may be outstanding, separately for commands and queries. A relay queues up to 16 MiB. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
 /** The assumed size of a reply before any has arrived. */
 const FIRST_REPLY_BYTES = 128 * 1024;

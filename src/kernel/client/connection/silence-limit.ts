@@ -1,5 +1,5 @@
 /**
- * Computes how long a client waits for an answer before it takes the node for dead and tries another. The limit adapts
+ * Computes how long a client waits for an answer before it considers the node dead and tries another. The limit adapts
  * to slow networks.
  * @module
  */

@@ -11,7 +11,7 @@ import { ClientLink, type LinkOwner } from "./link.ts";
 import { isDecided, type Sighting, type Sightings } from "./named-cluster.ts";
 
 const HELLO_MS = 4000;
-/** The wait for silent addresses that are too few to outnumber those that have answered. */
+/** After this long, silent addresses are ignored unless they outnumber the addresses that have answered. */
 const MINORITY_MS = 1000;
 
 export interface SurveyOptions {
@@ -27,7 +27,7 @@ export class Survey {
   /** `undefined` once `MINORITY_MS` have passed. */
   #timer: Timer | undefined;
 
-  /** Dials the addresses that have no sighting. There must be one. */
+  /** Dials the addresses that have no sighting. There must be at least one. */
   constructor(known: Sightings, options: SurveyOptions, done: (sightings: Sightings) => void) {
     const { transport, environment, credential } = options;
     this.#sightings = new Map(known);

@@ -3,12 +3,12 @@
  * @module
  */
 
-/** Below the idle timeouts of proxies, and the 10 seconds of `Bun.serve`. */
+/** Shorter than the idle timeouts of proxies and of `Bun.serve` (10 s). */
 export const HEARTBEAT_MS = 4000;
 export const RETRY_MS = 1000;
 export const COMMENT = ":\n\n";
 
-/** A compressor buffers events unless it sees `no-transform`, and nginx unless it sees the last header. */
+/** `no-transform` stops compression middleware from buffering events, and `x-accel-buffering` stops nginx. */
 export const EVENT_HEADERS: Readonly<Record<string, string>> = {
   "content-type": "text/event-stream",
   "cache-control": "no-store, no-transform",

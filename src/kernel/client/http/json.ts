@@ -51,7 +51,7 @@ export function parseJson(text: string): unknown {
   return fromJson(json);
 }
 
-/** An integer must read back with its own digits. A fraction is rounded, as the writers of JSON expect. */
+/** Refuses an integer that parsing would change, and a number out of range. Rounding a fraction is normal. */
 function checkNumber(token: string): void {
   const number = Number(token);
   const shown = token.length > 40 ? `${token.slice(0, 40)}…` : token;
@@ -102,7 +102,7 @@ function mapped(object: object, map: (value: unknown) => unknown): Record<string
   return copy;
 }
 
-/** JSON omits a property that is `undefined`. */
+/** Returns the object's only key if that is a tag. `undefined` properties are ignored, because JSON omits them. */
 function tagOf(object: object): string | undefined {
   const names = Object.keys(object).filter((name) => (object as Record<string, unknown>)[name] !== undefined);
   const [name, other] = names;

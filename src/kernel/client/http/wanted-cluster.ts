@@ -1,7 +1,7 @@
 /**
  * Lets an HTTP request say which cluster it is meant for, so that a node of another cluster at the same address refuses
- * it. It does so in a parameter of the `Accept` header. A custom header would need the node's consent in a CORS
- * preflight, which nodes that do not know it would refuse.
+ * it. The cluster is named in a parameter of the `Accept` header. A custom header would need the node's consent in a
+ * CORS preflight, which older nodes would refuse.
  * @module
  */
 import { fingerprintOf } from "../../protocol/fingerprint.ts";
@@ -16,7 +16,7 @@ export function acceptCluster(clusterId: string): string {
   return `application/json;cluster=${clusterId}`;
 }
 
-/** Asks for the cluster that has most of these addresses as its own. */
+/** Returns an `Accept` header that asks for the cluster whose view lists most of these addresses. */
 export function acceptNodes(urls: readonly string[]): string {
   return `application/json;nodes=${urls.slice(0, MAX_DIGESTS).map(addressDigest).join("+")}`;
 }
@@ -28,7 +28,7 @@ export function isWanted(accept: string, { clusterId, urls }: Sighting): boolean
   return 2 * given.filter((digest) => own.includes(digest)).length > given.length;
 }
 
-/** The same for the HTTP and the WebSocket form of an address. */
+/** Returns a short hash of an address, which is the same for its HTTP and WebSocket forms. */
 export function addressDigest(url: string): string {
   const text = canonicalUrl(url.replace(/^http/, "ws"))?.replace(/\/$/, "") ?? url;
   return fingerprintOf(new TextEncoder().encode(text)).slice(-DIGEST_LENGTH);

@@ -14,13 +14,13 @@ export function sessionUseOf(
   input: unknown,
 ): SessionUse {
   const { init, client, sessionEnded, notices } = Object(machine);
-  // A user's machine may have the name of a built-in one, but has no methods.
+  // A user's machine may have a built-in machine's name, but has no client methods.
   const isUsersMachine = init !== undefined && client?.methods === undefined;
   const use = service?.sessionUse(command, input, isUsersMachine);
   return use ?? (isUsersMachine && !(sessionEnded ?? notices) ? "none" : "holds");
 }
 
-/** What one client is using that ends with its session, such as a lock or the attempt of a job. */
+/** Tracks whether a client holds anything that ends with its session, such as a lock. */
 export class Holds {
   readonly #sources: (() => boolean)[] = [];
   #open = 0;
@@ -41,17 +41,17 @@ export class Holds {
     this.interrupt();
   }
 
-  /** No call that has begun so far may outlive its session. */
+  /** Makes all earlier results of `whileNone` return false, so no call made so far moves to a new session. */
   interrupt(): void {
     this.#interruptions++;
   }
 
-  /** For holds that begin only with a reply, and so not while a command cannot be sent. */
+  /** Adds a test for holds that begin only with a reply. Polling suffices: no reply comes while commands are stuck. */
   addSource(isHolding: () => boolean): void {
     this.#sources.push(isHolding);
   }
 
-  /** Returns a test of whether nothing has been held since this call, or `undefined` if something is held now. */
+  /** Returns a function that is true while nothing has been held since now; `undefined` if something is held now. */
   whileNone(): (() => boolean) | undefined {
     const count = this.#interruptions;
     return this.#isHolding ? undefined : () => this.#interruptions === count && !this.#isHolding;

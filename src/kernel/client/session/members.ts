@@ -10,20 +10,20 @@ export type Patch = (old: unknown) => unknown;
 
 /** A store as its stream sees it. Only `publish` calls listeners. */
 export interface Member {
-  /** In the order of the calls. */
+  /** The patches of pending optimistic commands, in the order of the calls. */
   readonly patches: Map<Guess, Patch>;
-  /** Whether the primary of this connection has the member, and whether its result is that of the stream's position. */
+  /** `isJoined`: the primary knows this member. `isLive`: the member's result is at the stream's log position. */
   isJoined: boolean;
   isLive: boolean;
   /** Takes the value that `read` returns, or the error that it throws. */
   take(read: () => unknown): void;
-  /** Its pull has ended. */
+  /** Called when the member's pull has failed. */
   failed(error: Error): void;
-  /** Replaces its pull by one that is answered at once. */
+  /** Restarts the member's pull without a fingerprint, so that the primary answers at once. */
   start(): void;
-  /** Makes the patch part of the result, which is older than the command and will not follow the stream to it. */
+  /** Applies the patch permanently, because the member's result predates the command and is not being updated. */
   keep(patch: Patch): void;
-  /** Makes the next snapshot. */
+  /** Builds the next snapshot, without calling listeners. */
   stage(): void;
   publish(): void;
 }
@@ -44,11 +44,11 @@ interface SentCommand {
 /** An optimistic command whose patches may still be shown. */
 export interface Guess {
   readonly members: readonly Member[];
-  /** The requests of its session, and its own. A command that was never sent may move to the next session. */
+  /** The session's `Requests`, and the command's entry there. An unsent command may move to the next session. */
   place?: readonly [requests: object, command: SentCommand];
   outcome?: "done" | "refused" | "unknown";
-  /** It was answered before a turn began, so it is `due` in the next cut. */
+  /** `due`: answered before a turn began, so the next cut includes it. `included`: a cut has included it. */
   progress?: "due" | "included" | undefined;
-  /** Resolves the call. */
+  /** Resolves the command's promise. */
   shown?: () => void;
 }

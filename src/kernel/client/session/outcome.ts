@@ -14,10 +14,7 @@ const THREW_SOMETHING = `${THREW}an error that is not a MachineError; each node 
 /** A pattern for the text of a failed call, and its replacement. */
 type Rewording = readonly [RegExp, string];
 
-/**
- * The text in a reply is hashed and cannot change, so the client rewords it. Text that does not match is shown as it
- * is.
- */
+/** Replicas hash the text of a reply, so nodes cannot change it. The client rewords known texts instead. */
 const REWORDINGS: readonly Rewording[] = [
   [/^the machine threw something other than a MachineError.*/, THREW_SOMETHING],
   [/^the bytes are no call of a machine$/, "the request is not a valid machine call"],
@@ -70,7 +67,7 @@ export function outcomeOf(
   throw new ViewstampError(reply.code, `${what}: ${text}`, { cause, outcomeUnknown: isCommand && hasFailed });
 }
 
-/** The error as a caller without every right would have got it. What a machine throws may quote anything in its state. */
+/** Removes the machine's exception from an error, for a caller with limited rights: it may quote any state. */
 export function withoutThrown<Failure>(error: Failure): Failure | ViewstampError {
   if (!(error instanceof ViewstampError) || error.code !== "MachineFailed" || error.cause === undefined) return error;
   const { code, message, data, outcomeUnknown } = error;

@@ -101,10 +101,7 @@ export class Questions {
     return question.call;
   }
 
-  /**
-   * Rejects a question that the cluster refused permanently. An earlier attempt at a change may still have been
-   * decided.
-   */
+  /** Rejects a question that the cluster refused permanently. An earlier attempt at a change may have succeeded. */
   reject(xid: number, reason: (what: string, outcomeUnknown: boolean) => Error): void {
     const question = this.#all.get(xid);
     if (question === undefined) return;
@@ -154,7 +151,6 @@ export class Questions {
     }
   }
 
-  /** Rejects every call that waits here. */
   failAll(reason: (outcomeUnknown: boolean) => Error): void {
     for (const question of [...this.#all.values()]) question.call.failed(reason(question.abandon()));
   }
@@ -171,8 +167,7 @@ export class Questions {
 
   #remove(question: Question): void {
     this.#all.delete(question.message.xid);
-    // On V8 the discarded tables of an old Map keep their values alive until a full collection. A young Map has no such
-    // cost.
+    // On V8, a long-lived Map keeps removed values alive until a full collection, so the Map is replaced regularly.
     if (++this.#removals > RENEW_AFTER + 4 * this.#all.size) {
       this.#all = new Map(this.#all);
       this.#removals = 0;

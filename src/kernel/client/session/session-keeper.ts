@@ -1,6 +1,6 @@
 /**
  * Manages a client's current session. It opens one on demand, and schedules its keep-alives. If those go unanswered, it
- * declares the session lost before the cluster can expire it and give its locks to another client.
+ * declares the session lost before the cluster can expire it and give what the session holds to another client.
  * @module
  */
 
@@ -14,10 +14,7 @@ import { ClientSession } from "./session.ts";
 /** Timers stop while the computer is suspended. After it resumes, an expired session is noticed within this time. */
 const CHECK_EVERY_MS = 1000;
 
-/**
- * Before an idle client acknowledges its replies, it waits this long for a command that would carry the acknowledgement
- * at no cost.
- */
+/** An idle client delays its acknowledgement this long, because another command would carry it for free. */
 const ACKNOWLEDGE_AFTER_MS = 250;
 
 export interface SessionKeeperOptions {
@@ -28,7 +25,7 @@ export interface SessionKeeperOptions {
   readonly nextXid: () => number;
   /** Reports a lost session before any of its calls is rejected. */
   readonly changed: (change: SessionChange) => void;
-  /** The session is about to be lost with a command that may have run. */
+  /** Called just before a session is lost, if one of its commands may have run. */
   readonly doubted: () => void;
   /** A keep-alive, an acknowledgement or the opening of the next session is due. */
   readonly due: () => void;
@@ -62,9 +59,7 @@ export class SessionKeeper {
     return this.#session;
   }
 
-  /**
-   * Ends the session if its deadline has passed. Every event handler must call this before it relies on the session.
-   */
+  /** Ends the session if its deadline has passed. Every event handler must call this before it uses the session. */
   check(): void {
     if (this.#session?.isOver) this.expire(this.#session.refusal ?? "no keep-alive was confirmed in time");
   }
@@ -111,7 +106,7 @@ export class SessionKeeper {
     this.#arm();
   }
 
-  /** As `lose`, but the commands that may outlive the session go on in the next, ahead of any that a listener makes. */
+  /** Like `lose`, but moves eligible unsent commands to a new session, ahead of commands that listeners send. */
   expire(reason: string): void {
     const next = this.#newSession();
     if (this.#session?.requests.handOver(next.requests)) this.#options.doubted();

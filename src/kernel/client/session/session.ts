@@ -43,7 +43,7 @@ class Live implements LiveSession {
 
 export class ClientSession {
   readonly requests: Requests = new Requests();
-  /** Why the cluster refused the last keep-alive, if that was for the credential. */
+  /** Why the cluster refused the last keep-alive, if the credential was the reason. */
   refusal: string | undefined;
   readonly #clock: SuspendAwareClock;
   readonly #ttlMs: number;
@@ -110,9 +110,7 @@ export class ClientSession {
     return this.#asked?.xid === xid;
   }
 
-  /**
-   * Handles the answer to `open`. If the answer is so late that the session may have expired, another `open` is sent.
-   */
+  /** Handles the answer to `open`. If it is so late that the session may have expired, another `open` is sent. */
   opened(at: Viewstamp, ttlMs: number, driftPercent: number, maxBodyBytes: number): void {
     const { sent } = this.#asked as { sent: number };
     this.#asked = undefined;

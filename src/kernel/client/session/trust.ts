@@ -6,13 +6,13 @@
  */
 import type { Environment } from "../../protocol/environment.ts";
 
-/** The two clocks are read one after the other, to the millisecond. A smaller difference between them is noise. */
+/** The wall and monotonic clocks are not read at the same instant, so a smaller jump between them is noise. */
 const MIN_JUMP_MS = 2;
 
 /**
  * A monotonic clock that includes the time for which the computer was suspended. The system's monotonic clock may stop
- * then, so a forward jump of the wall clock counts as suspension. A backward jump hides no suspension, provided that
- * this clock is read between the two.
+ * then, so a forward jump of the wall clock counts as suspension. A backward jump could cancel out a suspension, but
+ * only if this clock is not read between the two events.
  */
 export class SuspendAwareClock {
   static readonly #ofEnvironment: WeakMap<Environment, SuspendAwareClock> = new WeakMap();
@@ -22,9 +22,7 @@ export class SuspendAwareClock {
   #wallOffset: number;
   #suspendedMs = 0;
 
-  /**
-   * One clock is shared per environment, so that keep-alives also detect jumps for users that rarely read the clock.
-   */
+  /** Returns the environment's shared clock. Keep-alives read it often, which detects jumps for all of its users. */
   static of(environment: Environment): SuspendAwareClock {
     return SuspendAwareClock.#ofEnvironment.getOrInsertComputed(environment, () => new SuspendAwareClock(environment));
   }
@@ -79,10 +77,7 @@ export class Trust {
     return this.#clock.toMonotonic(this.#until);
   }
 
-  /**
-   * Extends the deadline after a confirmation. `sent` is the time before the request was sent, not the time of the
-   * answer.
-   */
+  /** Extends the deadline after a confirmation. `sent` is the time just before the request was sent. */
   confirm(sent: number, driftPercent: number): void {
     this.#until = Math.max(this.#until, sent + this.#shortened(driftPercent));
   }
