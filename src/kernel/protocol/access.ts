@@ -19,19 +19,19 @@ export type Need =
   | (NamePattern & {
       readonly machine: string;
       readonly mode: "read" | "write";
-      /** Whether the right to any one name of the machine will do. */
+      /** Whether a right to any single name of the machine is enough. */
       readonly isAnyName?: true;
     });
 
 /** Memory above the quota, for commands without which a full cluster could not go on. */
 export interface Reserve {
-  /** How a refusal names it. */
+  /** The reserve's name in error messages. */
   readonly name: string;
-  /** Its size, as a part of the quota. */
+  /** The reserve's size, as a fraction of the quota. */
   readonly share: number;
   /** The name of a gauge that compares `Usage.reservedBytes` with this reserve. */
   readonly gauge?: string;
-  /** Whether its commands also pass the bound on retained replies. */
+  /** Whether the reserve's commands are also exempt from the limit on retained replies. */
   readonly passesReplyBound?: true;
 }
 
@@ -45,7 +45,7 @@ export interface CallAccess {
   readonly reserve?: Reserve | undefined;
   /** What else the call adds to the state. Only the `QuotaPolicy` reads it. */
   readonly additions?: object | undefined;
-  /** For a query whose machine's `changedNames` are not the names in `needs`: those that it reads. Empty if any. */
+  /** The `changedNames` that affect this query, if they differ from the names in `needs`. Empty means all names. */
   readonly reads?: readonly string[] | undefined;
   /**
    * Set if the schema refuses the input. The names that the call touches are then unknown, so `needs` is the whole
@@ -54,9 +54,9 @@ export interface CallAccess {
   readonly invalid?: { readonly machine: string; readonly text: string };
   /** Set if no version of the machine on this node has the call, so that `needs` is the whole machine. */
   readonly unknown?: { readonly machine: string; readonly kind: "command" | "query"; readonly name: string };
-  /** Set if a declaration of the call fails, so that `needs` is the admin right. It quotes no exception. */
+  /** Set if a function in the call's declaration failed; `needs` is then the admin right. Quotes no exception. */
   readonly mistake?: string;
-  /** For a user's machine with versions that wait: what the call needs if none after `version` runs, oldest first. */
+  /** Set if newer versions await an upgrade: the rights needed if the cluster stops at `version`. Oldest first. */
   readonly earlier?: {
     readonly machine: string;
     readonly upTo: readonly {
@@ -71,7 +71,7 @@ export interface CallAccess {
 export interface VersionsOnHold {
   /** The machine's last version that is not on hold, or `Infinity`. `undefined` on a node that is not a member. */
   limitOf(machine: string): number | undefined;
-  /** Puts off the machine's switch, though not the rise of `limitOf`, until the returned function is called. */
+  /** Delays the machine's upgrade until the returned function is called. `limitOf` may still rise meanwhile. */
   prolong(machine: string): () => void;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Has the sentences of advice that several error messages share. Most warn an operator before giving up a data
+ * Defines the sentences of advice that several error messages share. Most warn an operator before giving up a data
  * directory, because a node cannot know whether it has the only copy of the data.
  * @module
  */

@@ -15,7 +15,7 @@ export interface CallerIdentity {
 
 export const THE_SERVER: CallerIdentity = { isServer: true, subject: undefined };
 
-/** What a call asks of its caller. A function counts as `"user"`, and `"undeclared"` is a call without `allow`. */
+/** The callers that a call admits. An `allow` function counts as `"user"`, and no `allow` as `"undeclared"`. */
 export type Audience = "anyone" | "user" | "server" | "undeclared";
 
 /** The oldest version of a machine that might run a call, and does not admit its caller. */

@@ -48,12 +48,12 @@ const FAILED = 2;
 
 const failures: readonly CallFailure[] = ["MachineFailed", "UnknownCommand", "InvalidInput", "WrongMachine"];
 
-/** `CalendarNotReady` travels as `WrongMachine` with this prefix before its text. Stored results pin those bytes. */
+/** `CalendarNotReady` is encoded as `WrongMachine` with this prefix. Stored results contain it, so it cannot change. */
 const CALENDAR_PREFIX = "CalendarNotReady: ";
 
 /**
- * `NotAllowed` begins its text with this, because clients accept only the codes that they know. In a reply it travels as
- * a machine's refusal whose data is that text, and from a node as `FORBIDDEN`.
+ * Marks a `NotAllowed` error, because older clients reject unknown codes. A machine's reply carries the prefixed text
+ * as the data of a refusal, and a node sends it as the text of `FORBIDDEN`.
  */
 export const NOT_ALLOWED_PREFIX = "NotAllowed: ";
 
@@ -76,7 +76,7 @@ function inputRefused(what: string, { code, message, data }: ViewstampError): Vi
 }
 
 /**
- * The bytes must never change, because a machine may keep a part of them.
+ * The caller must not modify `bytes` afterwards, because a machine may keep a view of them.
  * @throws {ViewstampError} `BadMessage`
  */
 export function decodeCall(bytes: Uint8Array): Call {
@@ -90,7 +90,7 @@ export function decodeCall(bytes: Uint8Array): Call {
   return { machine, name, input: list[2], version };
 }
 
-/** The last callee and its bytes. Several checks need it of each command, and commands of one kind come in runs. */
+/** Caches the last result of `calleeOf`. It is called several times per command, and commands often repeat. */
 let lastCallee: Pick<Call, "machine" | "name"> | undefined;
 const lastHead: Uint8Array = /* @__PURE__ */ new Uint8Array(64);
 let lastHeadBytes = 0;
@@ -136,7 +136,7 @@ export function encodeAnswer(value: unknown, maxHoles: number = MAX_HOLES): Uint
   return encodeWithHoles([OK, value], maxHoles, "short");
 }
 
-/** Whether an encoded reply is a value. The head of so short an array takes one byte, and so does the kind of reply. */
+/** True if the encoded reply is `ok`. Byte 0 is the array's header, and byte 1 the kind of reply. */
 export function isOkReply(bytes: Uint8Array): boolean {
   return bytes[1] === OK;
 }

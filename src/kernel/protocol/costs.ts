@@ -55,18 +55,18 @@ export interface MachineCosts {
   readonly indexes: readonly IndexCosts[];
 }
 
-/** The counts of a query that the primary's subscriptions keep. */
+/** The counters for one query, which the primary's subscriptions update. */
 export interface WatchCounts {
   watchers: number;
   reruns: number;
   unchangedReruns: number;
 }
 
-/** The driver's timer for the machines' code. Its times show in no state, and in no reply to a command. */
+/** Times the machines' code. The times never affect the state or a command's reply. */
 export interface Stopwatch {
-  /** Grows by the time of each run. */
+  /** The total time of all calls of `time`. */
   readonly spentMs: number;
-  /** `name` is that of a command, query or hook. */
+  /** Calls `run` and records its duration. `name` is the name of the command, query or hook. */
   time<Result>(machine: string, work: MachineWork, run: () => Result, name?: string): Result;
 }
 
@@ -75,7 +75,7 @@ export type MachineWork = "command" | "query" | "tick" | "sessionEnded" | "snaps
 /** Counts what the machines cost. Nothing here throws, or changes the state. */
 export interface CostMeter {
   timeWith(stopwatch: Stopwatch): void;
-  /** The commands up to this log index were counted before the node's start, and are only replayed. */
+  /** Commands up to this log index are replayed after a restart, and are not counted again. */
   replayThrough(seqno: number): void;
   denied(kind: "command" | "query", body: Uint8Array): void;
   /** `undefined` unless the bytes are a query of a user's machine. */

@@ -12,7 +12,7 @@ import type { Viewstamp } from "./view.ts";
  *   (`loggedCall`).
  * - `skip`: stands for a request that its client abandoned, so that later requests of the session can run.
  * - `end`: ends a session, because its client closed it or its TTL expired.
- * - `tick`: a machine's deadline is due, or another kind of `Tick`; `decodeTick` has the bodies.
+ * - `tick`: a machine's deadline is due, or another kind of `Tick`; `decodeTick` defines the bodies.
  * - `upgrade`: switches to newer machine versions; the body lists the old and the new versions.
  */
 export type EntryKind = "open" | "command" | "skip" | "end" | "tick" | "upgrade";
@@ -29,9 +29,7 @@ export interface Entry extends Viewstamp {
   readonly number: number;
   /** The client has received the replies to all requests up to this number. */
   readonly acknowledgedThrough: number;
-  /**
-   * The payload, which depends on `kind`. Empty for `skip`, for most ticks, and for an `end` that its client asked for.
-   */
+  /** The payload, which depends on `kind`. Empty for `skip`, most ticks, and an `end` that the client requested. */
   readonly body: Uint8Array;
   /** The encoding of the whole entry. */
   readonly bytes: Uint8Array;

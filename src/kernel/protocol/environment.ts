@@ -20,7 +20,7 @@ export interface Environment {
   setTimer(ms: number, callback: () => void, background?: boolean): Timer;
   /** Calls back at the end of this event-loop iteration, after the I/O that is ready has been handled. */
   afterIteration(callback: () => void): void;
-  /** Whether a socket that closes now would never report it, as under some fake timers. */
+  /** True if a socket's close event would never arrive, as under some fake timers. */
   hidesClosedSockets?(): boolean;
   /** A random number in [0, 1). */
   random(): number;

@@ -95,14 +95,14 @@ export type ErrorCode =
   /** An invariant is broken. This is a bug in viewstamp. The replica has stopped. */
   | "Internal";
 
-/** These quote an error of the program's own code, which may well have several lines. */
+/** Messages with these codes quote an error from the user's code, so their line breaks are not escaped. */
 const QUOTING_CODES: readonly ErrorCode[] = ["JobFailed", "JobCancelled", "MachineFailed"];
 
 let isInMachine = false;
 
 /**
- * Runs a step of the machines, during which no message is escaped. A handler may catch an error and store its message,
- * and the nodes of all releases must compute the same bytes.
+ * Runs machine code. Meanwhile, control characters in error messages are not escaped: a handler may catch an error and
+ * store its message, and nodes of all releases must compute the same bytes.
  */
 export function inMachine<Result>(step: () => Result): Result {
   isInMachine = true;

@@ -6,14 +6,14 @@
 
 type Shares<Name extends string> = Readonly<Record<Name, number>>;
 
-/** Parts of the container's memory. */
+/** Fractions of the container's memory. */
 export const MEMORY_SHARES: Shares<"outsideState" | "log"> = {
   /** The state, if all of it lies outside the heap. */
   outsideState: 5 / 16,
   log: 1 / 16,
 };
 
-/** Parts of the heap limit. */
+/** Fractions of the heap limit. */
 export const HEAP_SHARES: {
   readonly lasting: Shares<
     "state" | "reserves" | "log" | "connections" | "sessions" | "subscriptions" | "pendingCalls"
@@ -33,12 +33,12 @@ export const HEAP_SHARES: {
     pendingCalls: 1 / 16,
   },
   /**
-   * What a state of only very short keys or contended locks takes beyond `state` and `reserves`. The quota omits it,
-   * because stores that fitted in earlier releases must still fit. At this size it needs the memory of the bursts, and
-   * a third of one of the shares for connections, sessions and subscriptions.
+   * The memory beyond `state` and `reserves` that a worst-case state takes, such as one of only very short keys. The
+   * quota omits it, because states that fitted in earlier releases must still fit. Such a state uses up the headroom
+   * for `bursts`, and a third of one of the shares `connections`, `sessions` and `subscriptions`.
    */
   uncounted: 3 / 16,
-  /** These add up to 0.44. Any one fits beside the lasting shares; several need memory that those leave unused. */
+  /** These add up to 0.44. Any one fits beside `lasting`. Several fit only if `lasting` is not fully used. */
   bursts: {
     handshakes: 1 / 8,
     /** Sockets before their upgrade, and idle HTTP connections. The listener derives this from `socketBuffers`. */

@@ -7,7 +7,7 @@
 import type { NodeStatus } from "./client-messages.ts";
 import { versionsText, withoutSystem } from "./machine-versions.ts";
 
-/** One text for each time at which something switches. A machine waits for the last of these members. */
+/** Returns one message for each switch time. A machine switches when the last member's hold on it ends. */
 export function holdTexts(holds: readonly NonNullable<NodeStatus["hold"]>[]): string[] {
   const all = holds.flatMap(({ machines }) => machines).sort((a, b) => (a.until ?? NEVER) - (b.until ?? NEVER));
   const latest = [...new Map(all.map((one) => [one.name, one])).values()];
@@ -25,7 +25,7 @@ export function holdTexts(holds: readonly NonNullable<NodeStatus["hold"]>[]): st
 }
 
 const NEVER = Number.MAX_VALUE;
-/** `Date` ends here, and `upgradeAfterMs` can reach further. */
+/** The latest time that `Date` supports. `upgradeAfterMs` can reach beyond it. */
 const LAST_DATE = 8.64e15;
 
 function dateText(time: number): string {

@@ -12,7 +12,7 @@ export interface HttpRequest {
   readonly url: string;
   /** Names are matched in any case, and listed in lower case. */
   readonly headers: Pick<Headers, "get" | "has"> & { keys(): Iterable<string> };
-  /** The body reads as empty for want of `Content-Length`, although the caller may have sent one. */
+  /** True if the body reads as empty because `Content-Length` is missing, although the caller may have sent a body. */
   readonly lacksLength?: boolean;
   /** The total length of the headers' values. */
   readonly headerBytes: number;
@@ -42,12 +42,12 @@ export interface HttpReply {
 export type HttpHandler = (request: HttpRequest) => Promise<HttpReply>;
 
 /**
- * The plain forms of `fetch` handlers. They are found by the function's identity, so that a transport which wraps
- * another and replaces `fetch`, for example to guard it, is never bypassed.
+ * Maps a `fetch` handler to its equivalent `HttpHandler`. The key is the function itself, so a transport that replaces
+ * `fetch` with a wrapper, for example to guard it, is never bypassed.
  */
 export const plainForms: WeakMap<object, HttpHandler> = new WeakMap();
 
-/** A longer reply waits for its socket as bytes. Those lie outside the heap, and the listener counts them. */
+/** A longer reply is encoded at once, so that it waits for its socket off the heap, where the listener counts it. */
 const MAX_TEXT_LENGTH = 16 * 1024;
 
 export function jsonReply(value: unknown, headers: Readonly<Record<string, string>> = {}, status = 200): HttpReply {

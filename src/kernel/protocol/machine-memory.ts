@@ -28,9 +28,9 @@ export interface Measured {
   readonly isReserved?: boolean;
 }
 
-/** Sums over machines. */
+/** Memory figures, summed over machines. */
 export interface Counted {
-  /** What counts towards the quota: everything but what a tick about the quota can free. */
+  /** The bytes that count towards the quota. Memory that a `quota` tick can free is excluded. */
   readonly bytes: number;
   /** The part of `bytes` that counts towards the reserves above the quota. */
   readonly reservedBytes: number;
@@ -47,7 +47,7 @@ export interface MemoryUse {
   readonly machine: string;
   readonly queue?: string | undefined;
   readonly bytes: number;
-  /** Whether the queue starts no fresh work for lack of free quota. */
+  /** Whether the queue has stopped starting new work because too little quota is free. */
   readonly isHeldBack?: boolean | undefined;
 }
 
@@ -89,12 +89,12 @@ export function* measureValue(root: unknown, seen?: Set<unknown>): Generator<Mea
   return undefined;
 }
 
-/** The cost of measuring a value that takes these bytes. */
+/** The work of measuring a value whose own size is `bytes`. */
 export function workOf(value: unknown, bytes: number): number {
   return VISIT_WORK + (typeof value === "string" ? value.length : Math.floor(bytes / 256));
 }
 
-/** What a machine takes for each object besides its data. */
+/** The extra bytes that a machine needs for each object, beyond the object's data. */
 export interface Overhead {
   /** For an array, a plain object or a date. */
   readonly object: number;
@@ -103,7 +103,7 @@ export interface Overhead {
 }
 
 /**
- * What `measureValue` would find after decoding; more for text that is not ASCII.
+ * Returns what `measureValue` would report for the decoded value. Overestimates text that is not ASCII.
  * @throws {ViewstampError} `BadMessage`
  */
 export function measureEncoded(bytes: Uint8Array, overhead?: Overhead): number {
@@ -113,7 +113,7 @@ export function measureEncoded(bytes: Uint8Array, overhead?: Overhead): number {
   return values * SLOT_BYTES + headers + contentBytes + added;
 }
 
-/** What `measureValue` finds for a value, without the values inside it. */
+/** Returns the size of the value itself, without the values that it contains. */
 export function measureLeaf(value: unknown): number {
   return SLOT_BYTES + ownBytes(value);
 }
@@ -136,7 +136,7 @@ function isAscii(text: string): boolean {
 function childrenOf(value: unknown): Iterator<unknown> | undefined {
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return undefined;
   if (value instanceof Set) return value.values();
-  // With holes, the indexes count too.
+  // A sparse array is stored as a dictionary, so its indexes count too.
   if (Array.isArray(value)) return (indexesIfHoles(value)?.flatMap((index) => [index, value[index]]) ?? value).values();
   return value instanceof Map ? entriesOf(value) : fieldsOf(value as Record<string, unknown>);
 }

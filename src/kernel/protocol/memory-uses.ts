@@ -15,7 +15,7 @@ export function isReadable({ machine, queue }: MemoryUse, scope: ReadScope | und
 export function readableStatus(status: NodeStatus, scope: ReadScope | undefined): NodeStatus {
   if (scope === undefined) return status;
   const { memory, costs } = status;
-  // The counts of calls tell what all of a machine's users do.
+  // Call counts reveal what all users of a machine do, so they need the right to read the whole machine.
   const mayReadAll = (machine: string): boolean => scope(machine).some((granted) => covers(granted, EVERY_NAME));
   return {
     ...status,
@@ -24,7 +24,7 @@ export function readableStatus(status: NodeStatus, scope: ReadScope | undefined)
   };
 }
 
-/** `uses` has the largest first. */
+/** The argument must be sorted with the largest use first. */
 export function largestMachineText([largest]: readonly MemoryUse[]): string {
   return largest === undefined ? "" : `machine ${largest.machine} takes ${sizeText(largest.bytes)}`;
 }
@@ -33,5 +33,5 @@ export function sizeText(bytes: number): string {
   return bytes < 2 ** 20 ? `${Math.round(bytes / 1024)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
 }
 
-/** A refusal has only a code and a text, so clients recognize this one by its words. They must not change. */
+/** Clients recognize the refusal for a full state by this text, so it must not change. */
 export const STATE_IS_FULL = "the cluster's state has reached its";

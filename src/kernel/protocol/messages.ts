@@ -1,7 +1,7 @@
 /**
  * Defines the messages between nodes: those of Paxos, of replication, and of catching up. The connection's handshake
  * identifies the sender, so no message repeats its id. Unless stated otherwise, a node sends a message only after the
- * view that it names is durable.
+ * view that it names is durable. "Durable first" lists what else the sender must have stored.
  * @module
  */
 import type { AcceptedValue, Ballot } from "./ballot.ts";
@@ -115,9 +115,7 @@ export interface Leaving {
   readonly vid: number;
 }
 
-/**
- * Slow primary -> its successor: how long its own writes take, and those of the fastest majority.
- */
+/** Slow primary -> its successor: how long the sender's writes take, and how long the fastest majority takes. */
 export interface Slow {
   readonly type: "slow";
   readonly vid: number;
@@ -125,7 +123,7 @@ export interface Slow {
   readonly majorityMs: number;
 }
 
-/** Any node -> the members: the sender's strikes against a query. 0 if it has now run fast. */
+/** Any node -> the members: how often a query was too slow on the sender (`strikes`), or 0 if it is fast again. */
 export interface SlowQuery {
   readonly type: "slowQuery";
   /** The fingerprint of the query with its input. */
@@ -133,7 +131,7 @@ export interface SlowQuery {
   /** `MACHINE.NAME` */
   readonly handler: string;
   readonly strikes: number;
-  /** The time of its last execution. */
+  /** The duration of the query's last execution. */
   readonly ms: number;
 }
 
@@ -192,7 +190,7 @@ export interface Invoked {
  * - `impaired`: for `suspectMs` the primary has had no majority of acceptors, or its disk has finished no write. Such a
  * heartbeat does not count as a sign of health.
  * - `hash` is the running hash at `applied`. Both are 0 until the view is `active`.
- * - `active` is stated, because a backup that inferred it from `commit` would take an idle view for active too early.
+ * - `active` is stated, because a backup that inferred it from `commit` would consider an idle view active too early.
  * - `time` is the replicated time.
  */
 export interface Heartbeat {
@@ -249,10 +247,7 @@ export interface Leveled {
   readonly through: Viewstamp;
 }
 
-/**
- * Primary of `vid` -> member: asks for a promise to support these versions. Sent once every member has reported that it
- * does.
- */
+/** Primary of `vid` -> member: asks for a promise to support these versions, once all members report support. */
 export interface Ready {
   readonly type: "ready";
   readonly vid: number;
@@ -280,10 +275,7 @@ export interface SnapshotOffer {
   readonly chunks: number;
 }
 
-/**
- * Learner -> primary of `vid`: the chunks before `next` of the snapshot at `at` are stored, so the next few may be
- * sent.
- */
+/** Learner -> primary of `vid`: has stored the chunks before `next` of the snapshot at `at`, and wants more. */
 export interface SnapshotWant {
   readonly type: "snapshotWant";
   readonly vid: number;
@@ -321,7 +313,7 @@ export interface Results {
   readonly hashes?: HashSeries | undefined;
   /** The sender's definitions with `since`. */
   readonly edits?: readonly EditedVersions[] | undefined;
-  /** The newest log index at which the sender's hash was the served one. */
+  /** The newest log index at which the sender's hash matched the served result. */
   readonly matched?: number | undefined;
 }
 
@@ -339,15 +331,15 @@ export interface Clock extends Omit<AskClock, "type"> {
   readonly wallNow: number;
 }
 
-/** The primary asks a member with an edited definition whether its schema reads a field that the primary's ignores. */
+/** Primary -> member with an edited definition: does your schema read an input field that my schema ignores? */
 export interface AskInput {
   readonly type: "askInput";
   readonly vid: number;
-  /** Names the call in the answer. */
+  /** Identifies the call. The answer repeats it. */
   readonly key: string;
   readonly kind: "command" | "query";
   readonly body: Uint8Array;
-  /** The digests of those fields' paths. */
+  /** The digests of the paths of the fields that the primary ignores. */
   readonly ignored: readonly number[];
 }
 

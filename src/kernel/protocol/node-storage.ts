@@ -15,7 +15,7 @@ export interface Executing {
   readonly handler: string;
 }
 
-/** How far a process has come. It need only outlast the process, and not a power loss. */
+/** What a process has answered and is executing. The record must survive a crash, but not a power loss. */
 export interface NodeProgress {
   /** Covers every result of a user's machine that this node has given to a client as the primary. */
   readonly answered?: RecordedResult | undefined;
@@ -29,15 +29,15 @@ export interface StoredData extends DurableState {
 }
 
 export interface NodeStorage extends Storage {
-  /** With `isAlone`, bytes that the disk fails to read are no reason for a quarantine, and fail this call instead. */
+  /** With `isAlone`, for a one-node cluster, a read error fails this call instead of quarantining the data. */
   open(done: Parameters<Storage["open"]>[0], failed?: (error: Error) => void, isAlone?: boolean): void;
-  /** Prepares `recordProgress`, which does nothing unless this has succeeded. An error affects no other call. */
+  /** Must succeed before `recordProgress` has any effect. An error affects no other call. */
   beginProgress?(done: Done): void;
-  /** The operating system has the record before any later answer leaves. An error affects no other call. */
+  /** Hands the record to the operating system before any later answer is sent. An error affects no other call. */
   recordProgress?(progress: NodeProgress, done: Done): void;
   /** Stores the watchers' history beside the newest snapshot, if that is the one at `at`. It may be lost. */
   keepHistory?(at: Viewstamp, history: Uint8Array | undefined): void;
-  /** Removes what is retained from before the newest snapshot. */
+  /** Deletes the data that was kept from before the newest snapshot. */
   dropPrevious?(): void;
 }
 

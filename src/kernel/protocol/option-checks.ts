@@ -42,7 +42,7 @@ export function checkWhole(option: string, value: unknown, min: number, max: num
   return value;
 }
 
-/** The id of a node. */
+/** Throws unless `id` is a valid node id. */
 export function checkId(option: string, label: string, id: unknown): void {
   const refuse = (rule: string): Error => invalidOption(option, `${label} must ${rule}, not ${shownValue(id)}`);
   if (typeof id !== "string") throw refuse("be a string");
@@ -55,10 +55,7 @@ export function checkSignal(signal: unknown): void {
   checkOption(signal === undefined || isSignal(signal), "signal", "an AbortSignal", signal);
 }
 
-/**
- * Checks the tag and the shape, so that a signal of another realm or of a polyfill passes, and a browser's `TaskSignal`
- * too.
- */
+/** Checks the tag and the shape, so that signals of another realm or a polyfill, and `TaskSignal`, are accepted. */
 export function isSignal(value: unknown): value is AbortSignal {
   if (!/^\[object (Abort|Task)Signal\]$/.test(Object.prototype.toString.call(value))) return false;
   const { aborted, addEventListener, removeEventListener } = value as Partial<AbortSignal>;
@@ -90,7 +87,7 @@ export function shownValue(value: unknown): string {
 
 const MAX_SEARCHED_VALUES = 1000;
 
-/** An addition to an error message if `given` is a promise, or has one in its arrays and plain objects. */
+/** Returns a hint for an error message if `given` is or contains a promise, and otherwise `""`. */
 export function awaitHint(given: unknown): string {
   const values = [given];
   for (const value of values) {
@@ -98,14 +95,14 @@ export function awaitHint(given: unknown): string {
     const isData = Array.isArray(value) || Object.getPrototypeOf(Object(value)) === Object.prototype;
     if (!isData || values.length > MAX_SEARCHED_VALUES) continue;
     for (const key of Array.isArray(value) ? value.keys() : Object.keys(Object(value))) {
-      // A descriptor calls no getter.
+      // Reading the descriptor avoids calling a getter.
       if (values.push(Object.getOwnPropertyDescriptor(value, key)?.value) > MAX_SEARCHED_VALUES) break;
     }
   }
   return "";
 }
 
-/** It reads `then` only if that exists, because some objects of settings throw for an unknown key. */
+/** Reads `then` only if it exists, because some configuration objects throw when an unknown key is read. */
 export function isPromise(value: unknown): boolean {
   return "then" in Object(value) && typeof (value as Promise<unknown>).then === "function";
 }
@@ -121,9 +118,7 @@ export function variableOf(option: string): string {
   return `VIEWSTAMP_${option.toUpperCase().replaceAll("-", "_")}`;
 }
 
-/**
- * An empty variable counts as unset. The trim removes the carriage return that a file with Windows line ends leaves.
- */
+/** An empty variable counts as unset. Trimming removes the carriage return of a file with Windows line ends. */
 export function variableText(option: string, value: string | undefined): string | undefined {
   const text = value?.trim();
   // A secret that failed to load must not start a node that admits everyone.

@@ -159,17 +159,15 @@ export interface CoreOptions extends TuningOptions {
   readonly keepsMajority?: boolean;
   /** The interval between snapshots follows the size of the state. True unless the user has set that interval. */
   readonly scalesSnapshots?: boolean;
-  /**
-   * Saves users' machines at pauses and stops, and checks their replays. Off in `simulate`, whose seeds keep their runs.
-   */
+  /** Snapshots users' machines when idle or stopping, and checks replays. Off in `simulate`, to keep seeds stable. */
   readonly guardsEdits?: boolean;
-  /** Saves them at every pause, whatever that costs, because a watcher kills the process at the next edit. */
+  /** Takes that snapshot whenever the node is idle, because a file watcher kills the process at the next edit. */
   readonly isWatched?: boolean;
   /** The quota for a state that lies wholly outside the heap. Absent if the user has set `maxStateBytes`. */
   readonly maxOutsideBytes?: number | undefined;
-  /** Beyond this size, the log gives up the entries that the newest snapshot covers. The log is in memory. */
+  /** Beyond this size, the log drops the entries that the newest snapshot covers. The log is in memory. */
   readonly maxLogBytes?: number | undefined;
-  /** The built-in machines in the versions of `ROLLBACK_FLOOR`. A switch beyond them is on hold by default. */
+  /** The built-in machines in the versions of `ROLLBACK_FLOOR`. A switch to newer versions is on hold by default. */
   readonly floorVersions?: readonly MachineVersion[];
   /** For each machine, the lowest version in which this build's clients send any call. */
   readonly callVersions?: readonly MachineVersion[];
@@ -189,10 +187,7 @@ export interface OptionRow {
   readonly defaultText?: string;
 }
 
-/**
- * The defaults that clients check their own options against. They are separate so that client bundles can omit the
- * table.
- */
+/** The defaults against which clients check their options. Separate, so that client bundles omit `CORE_OPTIONS`. */
 export const SESSION_DEFAULTS = { maxSessionReplies: 4096, minSessionTtlMs: 500, maxSessionTtlMs: 600_000 } as const;
 
 const KIB = 1024;

@@ -14,8 +14,8 @@ export interface PageRequest {
   readonly size?: number;
   readonly after?: unknown;
   /**
-   * A page with this end has all entries up to it, whatever its `size`, so that the page after it keeps its start.
-   * `null` is the end of the list.
+   * A fixed upper bound. The page then has all entries up to this cursor, whatever its `size`, so that the next page's
+   * start stays the same. `null` means the end of the list.
    */
   readonly through?: unknown;
 }

@@ -4,12 +4,12 @@
  */
 import { ViewstampError } from "./errors.ts";
 
-/** Deno's text names the flag. Libraries often pass on only the text, and not the error's class. */
+/** Matches the message, because libraries often pass on only the text of Deno's error and not its class. */
 export function lacksPermission(text: string): boolean {
   return /Requires \w+ access.*--allow-/.test(text);
 }
 
-/** Rethrows an error, as `InvalidOptions` if it is an untyped one about a permission. */
+/** Rethrows the error. Deno's permission errors become `InvalidOptions`. */
 export function rethrowTyped(error: unknown): never {
   const { message } = Object(error);
   if (error instanceof ViewstampError || !lacksPermission(message)) throw error;

@@ -1,7 +1,7 @@
 /**
  * Defines `QuotaPolicy`, by which a built-in service extends the limit on the state's memory
  * (docs/internals/resources.md). A policy says what a command costs, whether the primary admits it, and what to do when
- * the quota is full. Only the primary asks, before it appends a command, so execution never depends on the answers.
+ * the quota is full. Only the primary consults it, before appending a command, so it never affects execution.
  * @module
  */
 import type { CallAccess, Reserve } from "./access.ts";
@@ -9,16 +9,16 @@ import type { Gauge } from "./gauge.ts";
 import type { Callee, Counted, Measured, MemoryUse } from "./machine-memory.ts";
 import type { SessionId } from "./session.ts";
 
-/** The memory of the whole state. It is replaced, and never changed, when the state changes. */
+/** The memory of the whole state. Immutable: a change of the state creates a new object. */
 export interface Usage {
   /** The quota for a state that lies wholly on the heap. */
   readonly quota: number;
   readonly bytes: number;
   /** See `Counted.reservedBytes`. */
   readonly reservedBytes: number;
-  /** What `bytes` take of `quota`. */
+  /** How much of `quota` is used: `bytes`, with a lower weight for the bytes outside the heap. */
   readonly charge: number;
-  /** What a byte outside the heap takes of `quota`: at most 1. */
+  /** How much of `quota` one byte outside the heap uses; at most 1. */
   readonly outsideWeight: number;
   readonly counted: Counted;
 }
@@ -33,36 +33,36 @@ export interface Candidate {
 
 /** The threshold that applies to a command. */
 export interface Demand {
-  /** One of a few fixed names. During a measurement, a command waits only for those of its own kind. */
+  /** One of a few fixed names. During a measurement, a command waits only for commands of the same kind. */
   readonly kind: string;
   /** The bytes that are free below the threshold. */
   readonly free: number;
   /** The size of the reserve that the command may use. */
   readonly reserveBytes?: number | undefined;
   /**
-   * `"first"`: the command waits until the state has been measured once. `"each"`: only a measurement shows what its
-   * kind has added, even in a machine that counts its memory.
+   * `"first"`: the command waits until the state has been measured once. `"each"`: the growth from this kind of command
+   * is known only after a measurement, even if the machine counts its own memory.
    */
   readonly measurement?: "first" | "each";
-  /** If set, the command fits once the pending commands, with this weight, leave some of `free`. */
+  /** If set, the command fits while the bytes of the pending commands, times this weight, are less than `free`. */
   readonly pendingWeight?: number;
 }
 
 /**
- * A command that must `"wait"` is refused for now. `"refuse"` is final if nothing is free, and so is `"measure"` once a
- * measurement covers the earlier commands of the session.
+ * All but `"admit"` refuse the command, usually for a retry. If no quota is free, `"refuse"` is final, and `"measure"`
+ * is final once a measurement covers the session's earlier commands.
  */
 export type Decision = "admit" | "wait" | "measure" | "refuse";
 
 /** Admits the commands of one view. */
 export interface Admitter<Own extends Demand = Demand> {
-  /** Whether the command may not fit after `growth` more bytes. Far from the quota, its input need not be decoded. */
+  /** True if the command might not fit after `growth` more bytes. If false, its input need not be decoded. */
   isNear(body: Uint8Array, usage: Usage, growth: number): boolean;
   /** `undefined` for a command that uses no quota. */
   demandOf(command: Candidate, usage: Usage): Own | undefined;
   /** `fits` says whether the demand is met despite the growth that is not measured yet. */
   decide(demand: Own, fits: boolean, usage: Usage, now: number): Decision;
-  /** A command that was admitted near the quota is now in the log. */
+  /** Called when a command that was admitted near the quota has been appended. */
   appended(kind: string, bodyBytes: number): void;
   /** The body of a tick that must be the next entry. Every replica passes it to `Account.onTick`. */
   takeTick(usage: Usage): object | undefined;
@@ -73,18 +73,18 @@ export interface LogPosition {
   readonly end: () => number;
 }
 
-/** A command that is refused for good. */
+/** A command that is refused permanently for exceeding the quota. */
 export interface Excess extends Pick<Candidate, "body" | "access"> {
   readonly usage: Usage | undefined;
   /** How the message names the quota, such as `"quota of 1000 bytes"`. */
   readonly quota: string;
-  /** Those that the caller may read. */
+  /** The memory uses that the caller may read. */
   readonly uses: readonly MemoryUse[];
 }
 
 /** What the machines declare about the quota. The kernel's own policy needs no more. */
 export interface QuotaDeclarations {
-  /** Those that the commands of the running machines may use. */
+  /** The reserves that the commands of the running machines may use. */
   readonly reserves: readonly Reserve[];
   /** Evaluates the machine's `Account.advice`. Empty if it has none. */
   adviceOf(use: MemoryUse | undefined): string;

@@ -5,5 +5,5 @@
  */
 export const VERSION = "0.16.0";
 
-/** Older data switches to these versions at once. Newer ones wait, so that this release can still open the data. */
+/** Older data upgrades to this release's versions at once. Later upgrades wait, so a rollback to it is possible. */
 export const ROLLBACK_FLOOR = { name: "0.16.0", featureLevel: 8 } as const;

@@ -1,7 +1,7 @@
 /**
  * Defines the records with which replicas detect that they have diverged (docs/internals/machines.md). Every replica
  * hashes the results of the entries that it executes. A *served result* is that hash on the primary that answered the
- * clients, and so is the one that the others must match.
+ * clients, so the other replicas must match it.
  * @module
  */
 import type { Incarnation } from "./view.ts";
@@ -27,8 +27,8 @@ export interface RecordedResult {
   /** The incarnation of the data that the record belongs to. */
   readonly incarnation: Incarnation;
   /**
-   * When the release and the build first started on this data, by a digest of their versions. `upgradeAfterMs` counts
-   * from then.
+   * When this release and this build first started on the data, keyed by a digest of their versions. `upgradeAfterMs`
+   * counts from that time.
    */
   readonly firstStarts?: Readonly<Record<string, number>>;
 }

@@ -40,9 +40,7 @@ export type StorageRecord =
 export interface DurableMachines {
   /** The versions that the cluster's log starts with. */
   readonly origin: readonly MachineVersion[];
-  /**
-   * The versions that this node has promised to support; empty at first. Any build that opens the data must have them.
-   */
+  /** The versions that this node has promised to support; empty at first. A build needs them to open the data. */
   readonly promised: readonly MachineVersion[];
   /** The result of each upgrade that this node has executed, by log index. The log itself does not record results. */
   readonly outcomes?: readonly { readonly seqno: number; readonly isMigrated: boolean }[];

@@ -129,9 +129,7 @@ export interface ListenOptions {
   readonly upgradeRefusal?: ((host: string, headerNames: Iterable<string>) => string | undefined) | undefined;
   /** Receives what an operator should know, such as that the listener waits for its own name to resolve. */
   readonly warn?: ((text: string) => void) | undefined;
-  /**
-   * With a signal, `listen` waits for a host name that does not resolve yet, and aborting the signal ends that wait.
-   */
+  /** If set, `listen` waits for a host name that does not resolve yet, until the signal aborts. */
   readonly signal?: AbortSignal | undefined;
 }
 

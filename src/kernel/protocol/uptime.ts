@@ -5,13 +5,11 @@
  * @module
  */
 
-/**
- * How far a host's clocks are ahead of a reference: the process's monotonic clock, or in the log the replicated time.
- */
+/** The offsets of a host's clocks from a reference: the process's monotonic clock or, in the log, replicated time. */
 export interface UptimeReading {
-  /** Uptimes compare only if this is equal. */
+  /** Two uptimes are comparable only if their `clockId` is equal. */
   readonly clockId: string;
-  /** Set if a reboot changes `clockId`. Two uptimes then also show how long an outage has lasted at most. */
+  /** Set if a reboot changes `clockId`. Two uptimes then also give an upper bound on an outage. */
   readonly isPerBoot?: true;
   readonly uptimeMs: number;
   readonly wallMs: number;
@@ -19,19 +17,19 @@ export interface UptimeReading {
   readonly errorMs: number;
 }
 
-/** The body of a tick that replaces the reading in the state; `null` from a primary that has none. */
+/** The body of a tick that replaces the reading in the state. `uptime` is `null` if the primary has no reading. */
 export interface UptimeTick {
   readonly uptime: UptimeReading | null;
   /**
-   * From feature level 6, in a view's first reading: the calendar's offset, whose rise is the outage. `null` says that
-   * the calendar may be behind, so that its next correction measures no outage.
+   * From feature level 6, in a view's first reading: the calendar's offset. Its increase is the length of the outage.
+   * `null` means that the calendar may be behind, so its next correction must not count as an outage.
    */
   readonly offset?: number | null;
 }
 
 /**
- * The time that has certainly passed between two readings without their reference counting it. The wall clock can only
- * lower the result, which covers an uptime that a container or a cloned virtual machine misreports.
+ * A lower bound on the time between two readings that their reference has not counted. Taking the minimum with the wall
+ * clock guards against a container or a cloned virtual machine that misreports the uptime.
  */
 export function downtimeBetween(earlier: UptimeReading | undefined, later: UptimeReading | undefined): number {
   if (earlier === undefined || earlier.clockId !== later?.clockId) return 0;
@@ -40,8 +38,8 @@ export function downtimeBetween(earlier: UptimeReading | undefined, later: Uptim
 }
 
 /**
- * The time between two readings that their reference has not counted, by the uptime alone. `undefined` unless they are
- * of one boot. An uptime that has gone back is not the host's: a container or a restored virtual machine shows it.
+ * Like `downtimeBetween`, but by the uptime alone. Returns `undefined` if the readings are from different boots, or if
+ * the uptime has gone back, as it can in a container or a restored virtual machine.
  */
 export function uptimeBetween(
   earlier: UptimeReading | undefined,

@@ -35,9 +35,7 @@ export interface Invitation {
   readonly url: string;
 }
 
-/**
- * A configuration of the cluster, chosen by Paxos instance `vid`: its members and its primary. Lists are sorted by id.
- */
+/** A configuration of the cluster, chosen by Paxos instance `vid`: members and primary. Lists are sorted by id. */
 export interface View {
   /** The view's number, from 1 without gaps: the Paxos instance that chose it. */
   readonly vid: number;

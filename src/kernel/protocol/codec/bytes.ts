@@ -115,7 +115,7 @@ export class Writer {
     else for (let index = start; index < end; index++) target[index - start] = buffer[index]!;
   }
 
-  /** Removes the bytes from `start` to `end`. The later ones move up. */
+  /** Removes the bytes from `start` to `end`. Later bytes close the gap. */
   remove(start: number, end: number): void {
     this.#buffer.copyWithin(start, end, this.length);
     this.length -= end - start;
@@ -389,7 +389,7 @@ export class Reader {
     return text;
   }
 
-  /** A short string that is not the key of an object. */
+  /** Reads a short string that is not an object's key. A subclass overrides this to bypass the cache. */
   shortValue(byteLength: number): string {
     return this.name(byteLength);
   }
@@ -458,10 +458,10 @@ export class Reader {
   }
 }
 
-/** One array for each length, because a new one would take eight times the memory of its string. */
+/** Reused arrays, one for each length. A fresh array would allocate eight times the memory of the string. */
 const unitsByLength: number[][] = [];
 
-/** A flat string with one character for each of a few hundred bytes at most. */
+/** Returns a flat string with one character for each byte. `length` must be at most a few hundred. */
 export function latin1Of(bytes: Uint8Array, at: number, length: number): string {
   // An array is spread into arguments faster than a byte array.
   const units = (unitsByLength[length] ??= Array.from({ length }, () => 0));

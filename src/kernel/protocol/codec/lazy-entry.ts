@@ -1,7 +1,7 @@
 /**
  * Represents a log entry that was read from disk at a start, and decodes most of its fields only on access. There may
- * be hundreds of thousands, and each is needed only once, later. Whole objects would make the garbage collector pause
- * the process while it moves them.
+ * be hundreds of thousands, and each is needed only once, later. Fully decoded entries would make the garbage collector
+ * pause the process while it moves them.
  * @module
  */
 
@@ -15,7 +15,6 @@ import { readEntry } from "./entry-codec.ts";
  */
 const lastDecoded = new WeakMap<ArrayBufferLike, { readonly at: LazyEntry; readonly whole: Entry }>();
 
-/** An entry whose fields are decoded on access. */
 export class LazyEntry implements Entry {
   readonly kind: EntryKind;
   readonly vid: number;

@@ -8,7 +8,7 @@ import { readValue } from "./values.ts";
 
 export type Packed = string | Uint8Array;
 
-/** No caller's `maxStringBytes` may exceed this. */
+/** The upper limit for the argument `maxStringBytes` of `packBytes`. */
 export const MAX_PACKED_STRING = 512;
 
 const scratch: Uint8Array = /* @__PURE__ */ new Uint8Array(MAX_PACKED_STRING);

@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes the `tick` entry that puts a secret seed for the machines' random numbers into the log. The first
- * one is appended just before the upgrade that introduces seeds, so an older release may have to execute it. It
+ * such entry is appended just before the upgrade that introduces seeds, so an older release may have to execute it. It
  * therefore looks like an entry which that release knows: a pause of zero length.
  * @module
  */

@@ -1,7 +1,7 @@
 /**
  * Extends the value codec for the data that users' machines store, so that a value reads back exactly as it was written
- * (docs/internals/disk-format.md#values). From feature level 7, a *mark* byte keeps a `Buffer` or an object without a
- * prototype what it is. From level 8, an array keeps its empty slots (*holes*). Messages have neither marks nor holes.
+ * (docs/internals/disk-format.md#values). From feature level 7, a *mark* byte preserves a `Buffer` or an object without
+ * a prototype. From level 8, an array keeps its empty slots (*holes*). Messages have neither marks nor holes.
  * @module
  */
 import { isBuffer, turnIntoBuffer } from "../../util/buffers.ts";
@@ -22,9 +22,9 @@ import {
 const NO_PROTOTYPE = 0xd0;
 const BUFFER = 0xd1;
 
-/** What stored values keep at a feature level. */
+/** Which properties of stored values are preserved at a feature level. */
 export interface Keeping {
-  /** A stored value reads back as the kind that it was, or the command fails, and any graph can be saved. */
+  /** A stored value reads back with its original type, or else the command fails. Any object graph can be saved. */
   readonly keepsKinds: boolean;
   /** The empty slots of a stored array stay empty. This implies `keepsKinds`. */
   readonly keepsHoles: boolean;
@@ -38,7 +38,7 @@ export function encodeStored(value: unknown, { keepsKinds, keepsHoles }: Keeping
   return encodeShortLived(value, STATE_DEPTH, keepsHoles ? markLossOrHolesOf : keepsKinds ? markOrLossOf : undefined);
 }
 
-/** For the values of a snapshot, where a loss is no reason to fail. */
+/** Returns the marker for snapshots. It never refuses a value that would lose a part, as a snapshot must not fail. */
 export function markerOf({ keepsKinds, keepsHoles }: Keeping): Marker | undefined {
   return keepsHoles ? (value) => markOf(value) ?? indexesIfHoles(value) : keepsKinds ? markOf : undefined;
 }
@@ -54,7 +54,7 @@ export function decodeStored(bytes: Uint8Array): unknown {
 export class StoredReader extends Reader implements MarkReader {
   readMarked(mark: number, levels: number): unknown {
     if (mark === ARRAY_WITH_HOLES) return readArrayWithHoles(this, deeper(levels));
-    // A mark counts as no level, so a chain of marks would overflow the stack.
+    // A mark does not count towards the depth limit, so a chain of marks is refused: it could overflow the stack.
     const isMarkedAgain = (this.u8() & 0xf0) === (NO_PROTOTYPE & 0xf0);
     this.offset--;
     const value = isMarkedAgain ? undefined : readValue(this, levels);
@@ -78,7 +78,7 @@ function readArrayWithHoles(reader: Reader, levels: number): unknown[] {
   return array;
 }
 
-/** The mark that an object needs. */
+/** Returns the mark byte for a `Buffer` or an object without a prototype, and otherwise `undefined`. */
 export function markOf(value: object): number | undefined {
   const prototype: object | null = Object.getPrototypeOf(value);
   if (prototype === Object.prototype || Array.isArray(value)) return undefined;
@@ -96,7 +96,7 @@ function markLossOrHolesOf(value: object): ReturnType<Marker> {
   return holes > MAX_KEPT_HOLES ? `an array with more than ${MAX_KEPT_HOLES} empty slots` : mark;
 }
 
-/** Describes an object of which the codec would drop a part. */
+/** Describes the object for an error message if encoding would lose a part of it, and otherwise `undefined`. */
 export function lossOf(value: object): string | undefined {
   const prototype: object | null = Object.getPrototypeOf(value);
   if (prototype === Object.prototype) return undefined;
@@ -115,9 +115,9 @@ export function lossOf(value: object): string | undefined {
 }
 
 function namedFieldOf(array: readonly unknown[]): string | undefined {
-  // Listing the keys makes a string of each index, so the values are counted first.
+  // `Object.keys` allocates a string for each index, so try the cheaper count of the values first.
   if (Object.values(array).length === array.length && !array.includes(undefined)) return undefined;
-  // Indexes come before names.
+  // `Object.keys` lists indexes first, so a named field would be last.
   const last = Object.keys(array).at(-1);
   return last === undefined || (`${Number(last) >>> 0}` === last && Number(last) < array.length) ? undefined : last;
 }

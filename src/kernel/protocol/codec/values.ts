@@ -22,13 +22,11 @@ export const STATE_DEPTH: number = 2 * MAX_DEPTH;
 /** JavaScriptCore's bigints end at a million bits. A limit that every engine supports keeps replicas equal. */
 const MAX_BIGINT_BYTES = 8192;
 
-/**
- * Fencing tokens fit in 64 bits. Such bigints go through `word`, which is several times faster than hexadecimal text.
- */
+/** Bigints up to this size are encoded through `word`, which is several times faster than hexadecimal text. */
 const MAX_WORD = 0xffff_ffff_ffff_ffffn;
 const word = new DataView(new ArrayBuffer(8));
 
-/** Holes that are not kept take a byte each, and a client may set an array's greatest index to billions. */
+/** Limits the holes that are encoded as `undefined`. Each takes a byte, and an array may have billions of them. */
 export const MAX_HOLES = 65_536;
 
 /** The largest time of a Date. */
@@ -57,7 +55,7 @@ const OBJECT = 0xcc;
 const MAP = 0xcd;
 const SET = 0xce;
 const DATE = 0xcf;
-/** Only a `Marker` leads to this byte, and only a `MarkReader` accepts it. */
+/** Written only if a `Marker` asks for it, and accepted only by a `MarkReader`. */
 export const ARRAY_WITH_HOLES = 0xd2;
 const SMALLEST_SHORT_INTEGER = -32;
 
@@ -139,12 +137,12 @@ export function decodeValue(bytes: Uint8Array, levels: number = MAX_DEPTH): unkn
   return value;
 }
 
-/** A text of this many bytes may fill a buffer by itself. Shorter ones share theirs with others. */
+/** A text of at least this many bytes may have a buffer to itself. Shorter texts are in pooled buffers. */
 const LONE_TEXT_BYTES = 16 * 1024;
-/** A view retains its whole buffer, which may be larger by this share. */
+/** A view retains its whole buffer, so it is used only if the buffer is at most this fraction larger. */
 const MAX_WASTE = 1 / 32;
 
-/** The last such text that was read, and the last one whose bytes never change. */
+/** The last text read that filled its buffer. `sharedText` is that text from the last `decodeShared`. */
 let lastText: { readonly text: string; readonly encoded: Uint8Array } | undefined;
 let sharedText: typeof lastText;
 
@@ -157,8 +155,8 @@ export function decodeShared(bytes: Uint8Array): unknown {
 }
 
 /**
- * The same bytes as from `encodeValue`. If the text was nearly all of the last `decodeShared`, they are not allocated
- * again: V8 starts a full collection for every few hundred arrays of that size.
+ * Like `encodeValue(text)`, but reuses the input of the last `decodeShared` if the text nearly filled it. That saves a
+ * large allocation, and V8 starts a full collection after every few hundred of those.
  */
 export function encodedText(text: string): Uint8Array {
   return sharedText?.text === text ? sharedText.encoded : encodeValue(text);

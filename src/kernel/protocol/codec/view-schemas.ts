@@ -22,7 +22,7 @@ function sortedById<T extends { readonly id: NodeId }>(item: Schema<T>): Schema<
   );
 }
 
-/** Of machines, in the order of their names. */
+/** A list of machines, sorted by name. */
 function sortedByName<T extends { readonly name: string }>(item: Schema<T>): Schema<T[]> {
   return v.pipe(
     v.array(item),

@@ -35,10 +35,7 @@ export type CodecTable<M extends { readonly type: string }> = {
   readonly [T in M["type"]]: MessageCodec<Extract<M, { readonly type: T }>>;
 };
 
-/**
- * The codec of a message without a binary layout. Its fields are encoded as one value, and checked by a schema when
- * read.
- */
+/** The codec of a message without a binary layout. Its fields are encoded as one value, and validated on reading. */
 export function checked<M extends { readonly type: string }>(
   code: number,
   type: M["type"],

@@ -264,7 +264,7 @@ export function encodePeerFrame(messages: readonly PeerMessage[]): Uint8Array<Ar
 /** The messages that were packed last, and their frames. */
 let packed: { readonly messages: readonly PeerMessage[]; readonly frames: Uint8Array<ArrayBuffer>[] } | undefined;
 
-/** `encodePeerFrames` for a node. The primary mostly sends each backup the same entries, and these share frames. */
+/** Like `encodePeerFrames`, but reuses the last frames, since the primary mostly sends all backups the same entries. */
 export function sharedPeerFrames(messages: readonly PeerMessage[]): readonly Uint8Array[] {
   const last = packed?.messages;
   if (last?.length !== messages.length || !messages.every((message, at) => isSameInvoke(message, last[at]!)))

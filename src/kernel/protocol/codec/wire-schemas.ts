@@ -1,6 +1,6 @@
 /**
  * Provides the basic valibot schemas for messages and records that are encoded as generic values, and so have no binary
- * layout of their own. They are the only check of such input: the code behind them trusts whatever passes.
+ * layout of their own. They are the only check of such input: later code trusts whatever they accept.
  * @module
  */
 import * as v from "valibot";
