@@ -4,7 +4,7 @@
  */
 
 import type { Viewstamp } from "../../kernel/protocol/view.ts";
-import { HEAD_BYTES, hexOfId } from "../../kernel/storage/blocks.ts";
+import { HEAD_BYTES } from "../../kernel/storage/blocks.ts";
 import type { DiskReader } from "../../kernel/storage/disk.ts";
 import { Corruption } from "../../kernel/storage/errors.ts";
 import { type Inventory, snapshotName } from "../../kernel/storage/names.ts";
@@ -47,5 +47,5 @@ function* readWhole(
     last = content;
   });
   const at = first && last && viewstampOf(first, last);
-  return at && { note: { number, id: hexOfId(id), at, chunks: offsets.length, bytes }, offsets };
+  return at && { note: { number, id: id.toHex(), at, chunks: offsets.length, bytes }, offsets };
 }

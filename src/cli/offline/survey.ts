@@ -7,7 +7,7 @@
 import { type FileId, type FileKind, HEAD_BYTES, ID_BYTES, ID_OFFSET } from "../../kernel/storage/blocks.ts";
 import type { DiskReader } from "../../kernel/storage/disk.ts";
 import { Corruption, isInvalidContent, OtherKind, Unreadable } from "../../kernel/storage/errors.ts";
-import { type Checkpoint, type LogRecord, readRecords } from "../../kernel/storage/records.ts";
+import { type Checkpoint, decodeCheckpoint, type LogRecord, readRecords } from "../../kernel/storage/records.ts";
 import {
   type Block,
   type FileHead,
@@ -19,7 +19,6 @@ import {
   readFileHead,
   scanBlocks,
 } from "../../kernel/storage/scan.ts";
-import { decodeCheckpoint } from "../../kernel/storage/segment.ts";
 import { catching, ignoringFailure, type Steps } from "../../kernel/storage/steps.ts";
 
 const SECTOR_BYTES = 512;

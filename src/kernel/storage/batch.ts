@@ -27,7 +27,8 @@ export class Batch {
 
   add(record: LogRecord): void {
     for (const part of partsOf(record)) {
-      this.#ensureCapacity();
+      const start = this.#starts.at(-1);
+      if (start === undefined || this.#writer.length - start >= FULL_BYTES) this.#beginBlock();
       writeRecord(this.#writer, part);
     }
   }
@@ -43,11 +44,6 @@ export class Batch {
       sealBlock(bytes, start, this.#starts[index + 1] ?? bytes.length, id, offset + start, watermark);
     });
     return bytes;
-  }
-
-  #ensureCapacity(): void {
-    const start = this.#starts.at(-1);
-    if (start === undefined || this.#writer.length - start >= FULL_BYTES) this.#beginBlock();
   }
 
   #beginBlock(): void {

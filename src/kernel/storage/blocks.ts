@@ -46,10 +46,6 @@ export function fileIdOf(hex: string): FileId {
   return id;
 }
 
-export function hexOfId(id: FileId): string {
-  return id.toHex();
-}
-
 export function headOf(kind: FileKind, id: FileId, isPadded = false): Uint8Array {
   const head = new Uint8Array(HEAD_BYTES);
   head.set(MAGIC);

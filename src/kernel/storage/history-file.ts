@@ -6,7 +6,7 @@
  * missing, and a failed write does not fail the storage.
  * @module
  */
-import { blockOf, fileIdOf, HEAD_BYTES, headOf, hexOfId } from "./blocks.ts";
+import { blockOf, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
 import type { Disk, DiskFile, DiskReader } from "./disk.ts";
 import { HISTORY_NAME } from "./names.ts";
 import { readFileHead, readFirstBlock } from "./scan.ts";
@@ -64,6 +64,6 @@ export function* readHistory(
   snapshotId: string | undefined,
 ): Steps<Uint8Array | undefined> {
   const head = bytes === 0 ? undefined : yield* ignoringFailure(readFileHead(disk, HISTORY_NAME, "history"));
-  if (head === undefined || hexOfId(head.id) !== snapshotId) return undefined;
+  if (head === undefined || head.id.toHex() !== snapshotId) return undefined;
   return (yield* ignoringFailure(readFirstBlock(disk, HISTORY_NAME, "history", bytes)))?.content;
 }

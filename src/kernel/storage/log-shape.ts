@@ -8,8 +8,8 @@ import { ORIGIN, sameViewstamp, type Viewstamp } from "../protocol/view.ts";
 import { Contradiction } from "./errors.ts";
 
 export class LogShape {
-  #base: Viewstamp = ORIGIN;
-  #spans: Span[] = [];
+  #base: Viewstamp;
+  #spans: Span[];
 
   constructor(base: Viewstamp = ORIGIN, spans: readonly Span[] = []) {
     this.#base = base;

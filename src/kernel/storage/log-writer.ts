@@ -69,11 +69,6 @@ export class LogWriter {
     this.#next();
   }
 
-  /** The newest segment, and how much of it is durable. */
-  get end(): { readonly number: number; readonly bytes: number } {
-    return { number: this.#segment.number, bytes: this.#bytes };
-  }
-
   /** Calls back when no write is in progress or queued, or at once after a failure. */
   whenIdle(callback: () => void): void {
     if (this.#failure !== undefined || (!this.#isBusy && this.#queue.length === 0)) callback();

@@ -6,7 +6,7 @@
  */
 import * as v from "valibot";
 import type { AcceptedValue, Ballot } from "../protocol/ballot.ts";
-import { badMessage, Reader, type Writer } from "../protocol/codec/bytes.ts";
+import { badMessage, Reader, Writer } from "../protocol/codec/bytes.ts";
 import {
   readEntries,
   readSpans,
@@ -156,19 +156,24 @@ function readRecord(reader: Reader): LogRecord {
   }
 }
 
-export function writeCheckpoint(writer: Writer, checkpoint: Checkpoint): void {
+export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
+  const writer = new Writer();
   writer.varuint(checkpoint.previousBytes);
   writeValue(writer, checkpoint.facts);
   writeViewstamp(writer, checkpoint.base);
   writeSpans(writer, checkpoint.base, checkpoint.spans);
   if (checkpoint.number !== undefined) writer.varuint(checkpoint.number);
+  return writer.finish();
 }
 
 /** @throws {ViewstampError} `BadMessage` */
-export function readCheckpoint(reader: Reader): Checkpoint {
+export function decodeCheckpoint(content: Uint8Array): Checkpoint {
+  const reader = new Reader(content);
   const previousBytes = reader.varuint();
   const read = parse(facts, readValue(reader), "checkpoint");
   const base = readViewstamp(reader);
   const spans = readSpans(reader, base);
-  return { previousBytes, facts: read, base, spans, number: reader.left > 0 ? reader.varuint() : undefined };
+  const number = reader.left > 0 ? reader.varuint() : undefined;
+  reader.finish();
+  return { previousBytes, facts: read, base, spans, number };
 }

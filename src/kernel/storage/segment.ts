@@ -5,14 +5,13 @@
  * @module
  */
 
-import { Reader, Writer } from "../protocol/codec/bytes.ts";
 import { Batch } from "./batch.ts";
 import { blockOf, type FileId, fileIdOf, HEAD_BYTES, headOf } from "./blocks.ts";
 import type { Disk, DiskFile, DiskReader } from "./disk.ts";
 import { Corruption, tryDecoding, Unreadable } from "./errors.ts";
 import { segmentName } from "./names.ts";
 import { makeFile } from "./new-file.ts";
-import { type Checkpoint, readCheckpoint, readRecords, writeCheckpoint } from "./records.ts";
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, readRecords } from "./records.ts";
 import { type Block, readBlock, readFileHead, scanBlocks } from "./scan.ts";
 import { call, catching, closeQuietly, type Steps } from "./steps.ts";
 
@@ -37,12 +36,6 @@ export interface SegmentHead {
   readonly checkpoint: Checkpoint;
   /** Where the blocks after the checkpoint begin. */
   readonly from: number;
-}
-
-export function encodeCheckpoint(checkpoint: Checkpoint): Uint8Array {
-  const writer = new Writer();
-  writeCheckpoint(writer, checkpoint);
-  return writer.finish();
 }
 
 /** Durably creates a segment that begins with the checkpoint. */
@@ -105,11 +98,4 @@ export function* readSegmentHead(disk: DiskReader, number: number, limit: number
   if (checkpoint.number !== undefined && checkpoint.number !== number)
     throw new Corruption(`${name} was written as ${segmentName(checkpoint.number)}`);
   return { number, name, id, isPadded, checkpoint, from: HEAD_BYTES + block.bytes };
-}
-
-export function decodeCheckpoint(content: Uint8Array): Checkpoint {
-  const reader = new Reader(content);
-  const checkpoint = readCheckpoint(reader);
-  reader.finish();
-  return checkpoint;
 }

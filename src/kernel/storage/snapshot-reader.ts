@@ -4,7 +4,7 @@
  */
 
 import type { SnapshotInfo } from "../protocol/storage.ts";
-import { fileIdOf, HEAD_BYTES, hexOfId } from "./blocks.ts";
+import { fileIdOf, HEAD_BYTES } from "./blocks.ts";
 import type { DiskReader } from "./disk.ts";
 import { Corruption, Unreadable } from "./errors.ts";
 import { snapshotName } from "./names.ts";
@@ -28,7 +28,7 @@ export function* verifySnapshot(disk: DiskReader, note: SnapshotRef, bytes: numb
   if (bytes === undefined) throw new Corruption(`${name} is missing`);
   if (bytes !== note.bytes) throw new Corruption(`${name} has ${bytes} bytes, not ${note.bytes}`);
   const { id } = yield* readFileHead(disk, name, "snapshot");
-  if (hexOfId(id) !== note.id) throw new Corruption(`${name} is not the snapshot that the log refers to`);
+  if (id.toHex() !== note.id) throw new Corruption(`${name} is not the snapshot that the log refers to`);
   const offsets: number[] = [];
   yield* scanWhole(disk, { name, id, from: HEAD_BYTES, limit: bytes }, ({ offset }) => offsets.push(offset));
   if (offsets.length !== note.chunks) throw new Corruption(`${name} has ${offsets.length} chunks, not ${note.chunks}`);

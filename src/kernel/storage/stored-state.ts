@@ -7,7 +7,7 @@
 import { compareBallots } from "../protocol/ballot.ts";
 import type { Entry } from "../protocol/entry.ts";
 import type { DurableState, SnapshotInfo } from "../protocol/storage.ts";
-import { ORIGIN, type Viewstamp } from "../protocol/view.ts";
+import type { Viewstamp } from "../protocol/view.ts";
 import { LogShape } from "./log-shape.ts";
 import type { Checkpoint, LogRecord, Metadata } from "./records.ts";
 
@@ -28,7 +28,7 @@ interface ClosedSegment {
 }
 
 /** True if the node is a member of its newest known view. If so, it has everything committed before that view. */
-export function isOfMember({ identity, view }: Metadata): boolean {
+export function isOfMember({ identity, view }: Pick<Metadata, "identity" | "view">): boolean {
   return view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
 }
 
@@ -43,7 +43,7 @@ export class StoredState {
   /** With a checkpoint, the entries up to the end of its log are in earlier segments, and are not loaded. */
   constructor(checkpoint?: Checkpoint) {
     this.#facts = checkpoint?.facts ?? NO_METADATA;
-    this.#shape = new LogShape(checkpoint?.base ?? ORIGIN, checkpoint?.spans ?? []);
+    this.#shape = new LogShape(checkpoint?.base, checkpoint?.spans);
     this.#floor = this.#shape.end.seqno;
   }
 

@@ -312,11 +312,8 @@ function giveBack(path: string, id: string): void {
 
 /** Judges whether the file's owner is alive. Pass `kernel` only if that lock was held while the file was read. */
 function verdictIn({ path, text }: LockFile, kernel?: KernelLock): Verdict {
-  return isGivenBack(text) ? "dead" : verdictOn(path, ownerIn(text), kernel?.scope);
-}
-
-function isGivenBack(text: string): boolean {
-  return [...givenBack].some((id) => text.includes(id));
+  const isGivenBack = [...givenBack].some((id) => text.includes(id));
+  return isGivenBack ? "dead" : verdictOn(path, ownerIn(text), kernel?.scope);
 }
 
 function sleep(ms: number): Promise<void> {

@@ -23,7 +23,7 @@ import { blockOf, fileIdOf, headOf } from "../../../../src/kernel/storage/blocks
 import { fileDisk } from "../../../../src/kernel/storage/file/disk.ts";
 import { isLockName } from "../../../../src/kernel/storage/file/lock-files.ts";
 import { fileStorage } from "../../../../src/kernel/storage/file.ts";
-import { encodeCheckpoint } from "../../../../src/kernel/storage/segment.ts";
+import { encodeCheckpoint } from "../../../../src/kernel/storage/records.ts";
 import { runAsync } from "../../../../src/kernel/storage/steps.ts";
 import { StoredState } from "../../../../src/kernel/storage/stored-state.ts";
 import { crc32 } from "../../../../src/kernel/util/crc32.ts";
