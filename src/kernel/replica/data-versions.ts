@@ -26,6 +26,7 @@ import {
 import type { CoreOptions } from "../protocol/options.ts";
 import { ROLLBACK_FLOOR } from "../protocol/release.ts";
 import type { DurableState } from "../protocol/storage.ts";
+import { isOfMember } from "../storage/stored-state.ts";
 
 /**
  * Returns an error if this build cannot run the stored data. `upgrades` are the log's entries that change versions. The
@@ -47,7 +48,7 @@ export function refuseData(
   }
   // A member counts as a replica of all future entries, so it must support the versions that the log starts with even
   // while its log is empty.
-  const isReplayed = snapshot === undefined && machines !== undefined && (isMember(durable) || entries.length > 0);
+  const isReplayed = snapshot === undefined && machines !== undefined && (isOfMember(durable) || entries.length > 0);
   if (isReplayed && !canRun(supported, origin)) return cannotRun(build, origin, "the stored log begins with");
   for (const { seqno, body } of upgrades) {
     if (seqno <= restored) continue;
@@ -69,7 +70,7 @@ export function refuseHold(
   { versions: restored, build: { edits } }: Pick<MachineUpgrades, "versions" | "build">,
 ): ViewstampError | undefined {
   // A non-member without a snapshot knows only its cluster's first versions, which may be long out of date.
-  if (upgradeAfterMs === 0 || (durable.snapshot === undefined && !isMember(durable))) return undefined;
+  if (upgradeAfterMs === 0 || (durable.snapshot === undefined && !isOfMember(durable))) return undefined;
   const { origin = [], promised = [] } = durable.machines ?? {};
   const logged = upgrades.map(({ body }) => decodeUpgrade(body).to);
   const stored = [promised, ...logged].reduce(newestOfBoth, durable.snapshot === undefined ? origin : restored);
@@ -84,10 +85,6 @@ export function refuseHold(
   const release = `viewstamp ${ROLLBACK_FLOOR.name}`;
   const text = `upgradeAfterMs cannot hold this data, which has not switched to the versions of ${release} and must do so at once. Let ${release} switch first; or save a backup, which is then your only way back, and start once without upgradeAfterMs`;
   return new ViewstampError("InvalidOptions", text, { data: { option: "upgradeAfterMs" } });
-}
-
-function isMember({ identity, view }: DurableState): boolean {
-  return view?.members.some(({ incarnation }) => incarnation === identity?.incarnation) === true;
 }
 
 /**

@@ -66,7 +66,7 @@ export interface InboundOptions {
    * the welcome. If it then cannot reach the primary, it calls `serveHere`, and is replaced without a call to its
    * `left`.
    */
-  readonly relay?: (
+  readonly relay: (
     hello: Hello,
     connection: Connection,
     control: ConnectionControl,
@@ -75,7 +75,7 @@ export interface InboundOptions {
   readonly refuseIfFull: (hello: Hello) => Rejection | undefined;
   readonly rejected: (who: string, rejection: Rejection) => void;
   /** Called for every rejection, for the metrics. `rejected` is for the log, and omits repeats. */
-  readonly refused?: ((code: ErrorCode) => void) | undefined;
+  readonly refused: (code: ErrorCode) => void;
   readonly cutOff: (who: string, reason: string) => void;
 }
 
@@ -238,7 +238,7 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
       this.#connection.send(encodeHelloReply(welcome(credentials, hello)));
       this.#endpoint = admitClient(this.#connection, this, hello, principal);
     };
-    this.#endpoint = relay?.(hello, this.#connection, this, serveHere);
+    this.#endpoint = relay(hello, this.#connection, this, serveHere);
     if (this.#endpoint === undefined) serveHere();
   }
 
@@ -252,7 +252,7 @@ class InboundConnection implements ConnectionHandler, ConnectionControl {
   #reject(hello: Hello, refusal: Rejection): void {
     const { refused, rejected } = this.#listener.options;
     this.#connection.send(encodeHelloReply(refusal));
-    refused?.(refusal.code);
+    refused(refusal.code);
     const who = hello.role === "peer" ? `node ${quoted((hello.node as Member).id)}` : "a client";
     // Anyone can claim to be a node, so an unauthenticated one must not be able to flood the log.
     if (hello.role === "peer" && refusal.code !== "Unauthorized") rejected(who, refusal);

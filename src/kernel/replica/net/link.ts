@@ -12,7 +12,7 @@ import type { PeerMessage } from "../../protocol/messages.ts";
 import type { Connection, Transport } from "../../protocol/transport.ts";
 import type { ClusterId, Identity, NodeId } from "../../protocol/view.ts";
 import type { Address } from "../contract.ts";
-import { type LocalNode, machinesToList, refuseCluster } from "./handshake.ts";
+import { type LocalNode, refuseCluster } from "./handshake.ts";
 import { Outbox, type Outgoing, type Sink } from "./outbox.ts";
 import { DialerHandshake, type DialerStep } from "./peer-proof.ts";
 import { RedialBackoff } from "./redial-backoff.ts";
@@ -160,7 +160,7 @@ export class Link implements Address {
       opened: () => {
         if (this.#state !== dialing) return;
         if (wasSlow) armDeadline();
-        connection.send(handshake.hello(machinesToList(credentials)));
+        connection.send(handshake.hello());
       },
       received: (frame) => {
         const state = this.#state;

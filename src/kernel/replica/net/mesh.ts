@@ -44,7 +44,9 @@ export class Mesh implements LinkOwner {
       if (wanted.get(link.id) === link.url) wanted.delete(link.id);
       else this.#close(link);
     }
-    for (const [id, url] of wanted) this.#links.set(id, this.#linkTo({ id, url }));
+    const { listed, link } = this.#options;
+    for (const [id, url] of wanted)
+      this.#links.set(id, new Link({ id, url }, findById(listed, id)?.url ?? url, link, this));
   }
 
   sinkTo(id: NodeId): Sink<PeerMessage> | undefined {
@@ -123,11 +125,6 @@ export class Mesh implements LinkOwner {
     older.replace();
     const text = replacements.problem(identity.id, now);
     if (text !== undefined && !isReported) this.#options.emit({ event: "warning", text });
-  }
-
-  #linkTo(address: Address): Link {
-    const { listed, link } = this.#options;
-    return new Link(address, findById(listed, address.id)?.url ?? address.url, link, this);
   }
 
   #close(link: Link): void {

@@ -19,7 +19,6 @@ import type { Security } from "../../auth/security.ts";
 import { decodeChallenge, decodeHelloReply, encodeHello, encodeProof } from "../../protocol/codec/hello-codec.ts";
 import { encodeValue } from "../../protocol/codec/values.ts";
 import type { Rejection, Welcome } from "../../protocol/hello.ts";
-import type { SupportedVersions } from "../../protocol/machine.ts";
 import type { NodeId } from "../../protocol/view.ts";
 import { type LocalNode, peerHello, refuseWelcome, rejection } from "./handshake.ts";
 
@@ -80,8 +79,8 @@ export class DialerHandshake {
     this.#listener = listener;
   }
 
-  hello(machines: readonly SupportedVersions[]): Uint8Array {
-    this.#hello = encodeHello(peerHello(this.#own, machines));
+  hello(): Uint8Array {
+    this.#hello = encodeHello(peerHello(this.#own));
     return this.#hello;
   }
 
