@@ -110,12 +110,12 @@ async function readState(
       versions: chainOf(one).map(({ version }) => version),
     })),
   ];
-  const machines = supported.map(({ name, versions }): Restorable => {
+  const machines = supported.map(({ name }): Restorable => {
     const restoration: Restorable["restoration"] = () => {
       const reader = begin(name);
       return { encodedChunk: (value) => reader?.take(value), chunk: () => {}, finish: () => ({}) };
     };
-    return { name, versions, restoration, replaceState: () => {} };
+    return { name, restoration, replaceState: () => {} };
   });
   const state = new StateRestoration(new SnapshotRestoration(machines, { supported }, () => {}));
   const disk = fileDisk(dirname(resolve(source)));

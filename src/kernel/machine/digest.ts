@@ -21,9 +21,8 @@ export function digester(supported: readonly SupportedVersions[]): MachineDigest
       digests.set(name, crc32(bytes, 0, bytes.length, digests.get(name)));
     }
   };
-  const machines = supported.map(({ name, versions }) => ({
+  const machines = supported.map(({ name }) => ({
     name,
-    versions,
     restoration: (version: number, { derivesIndexes }: HandlerRules) => {
       digests.set(name, version);
       const chunk = (value: unknown): void => add(name, value);

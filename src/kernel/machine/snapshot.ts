@@ -104,8 +104,6 @@ function tagged(tag: number, value: unknown): Uint8Array {
 /** A machine whose state is to be restored. */
 export interface Restorable {
   readonly name: string;
-  /** The versions that this build can run, oldest first. */
-  readonly versions: readonly number[];
   readonly stopwatch?: Stopwatch;
   restoration(version: number, rules: HandlerRules): EncodedRestoration;
   replaceState(version: number, state: object): void;

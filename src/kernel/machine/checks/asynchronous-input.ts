@@ -80,12 +80,7 @@ function itemsOf(value: object): Iterable<unknown> {
 
 /** Arktype treats the promise of a `narrow` or `filter` as "valid". */
 function narrowsByPromise(schema: Schema, input: unknown): boolean {
-  if (!probes.has(schema))
-    probes.set(
-      schema,
-      unlessThrown(() => probeOf(schema)),
-    );
-  const probe = probes.get(schema);
+  const probe = probes.getOrInsertComputed(schema, () => unlessThrown(() => probeOf(schema)));
   sawPromise = false;
   if (probe !== undefined) unlessThrown(() => guardedParse(schema, () => probe(input)));
   return sawPromise;

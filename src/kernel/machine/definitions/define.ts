@@ -262,7 +262,6 @@ export const CHECKS: readonly string[] = ["clock", "randomness", "rows", "fields
 /** Each part of a pair requires the other. */
 const pairs = [
   ["snapshot", "restore"],
-
   ["previous", "migrate"],
 ] as const;
 
@@ -308,7 +307,7 @@ function checkDefinition(definition: Unchecked): void {
   checkName("a machine", definition["name"]);
   const of = `machine "${definition["name"]}"`;
   const unknown = Reflect.ownKeys(definition).find((field) => !fields.has(field));
-  demand(unknown === undefined, `${of} has an unknown field ${String(unknown)}; it may have ${list(fields)}`);
+  demand(unknown === undefined, `${of} has an unknown field ${String(unknown)}; it may have ${[...fields].join(", ")}`);
   demand(isVersion(definition["version"]), `the version of ${of} must be a whole number from 1`);
   demand(typeof definition["init"] === "function", `init of ${of} must be a function that returns the empty state`);
   for (const field of optionalFunctions) {
@@ -440,8 +439,4 @@ function isVersion(value: unknown): boolean {
 /** Whether `defineMachine` created the value. */
 export function isMachine(value: unknown): value is AnyMachine {
   return isRecord(value) && value["kind"] === "machine" && Object.isFrozen(value);
-}
-
-function list(names: ReadonlySet<PropertyKey>): string {
-  return [...names].map(String).join(", ");
 }

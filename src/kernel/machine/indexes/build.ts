@@ -4,6 +4,7 @@
  * @module
  */
 import { BatchSorter } from "../../util/batch-sorter.ts";
+import { areSameBytes } from "../../util/buffers.ts";
 import { compareKeys, type Key } from "../tables/keys.ts";
 import { entryBytes, type Packed, Rows } from "../tables/rows.ts";
 import {
@@ -114,7 +115,7 @@ export class IndexBuild implements Index, BuiltIndex {
     this.#rowsRead++;
     if (old === row) return COMPARISON_WORK;
     const bytes = (old?.length ?? 0) + (row?.length ?? 0);
-    if (areSameBytes(old, row)) return COMPARISON_WORK + bytes;
+    if (typeof old === "object" && typeof row === "object" && areSameBytes(old, row)) return COMPARISON_WORK + bytes;
     const entries = row === undefined ? [] : entriesOrFailure(this, key, row);
     if (this.#unsorted === undefined) applyMove(this, moveTo(this, key, old, entries));
     else
@@ -125,10 +126,4 @@ export class IndexBuild implements Index, BuiltIndex {
       }
     return ROW_WORK + entries.length * ENTRY_WORK + bytes;
   }
-}
-
-function areSameBytes(a: Packed | undefined, b: Packed | undefined): boolean {
-  if (typeof a !== "object" || typeof b !== "object" || a.length !== b.length) return false;
-  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
-  return true;
 }

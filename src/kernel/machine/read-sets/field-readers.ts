@@ -5,6 +5,7 @@
  * @module
  */
 import { decodeStored, encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";
+import { areSameBytes } from "../../util/buffers.ts";
 import type { TableState } from "../tables/table-state.ts";
 import { type ReadersOwner, TableReaders } from "./table-readers.ts";
 
@@ -37,14 +38,14 @@ export class FieldReaders<Query> {
 
   /** Marks the readers of changed fields as stale. Returns false if `#shape` changed, which affects every query. */
   update(state: TableState, haveTablesChanged: boolean): boolean {
-    const isSame = !haveTablesChanged && areEqual(this.#encoded, state.encodedFields);
+    const isSame = !haveTablesChanged && areSameBytes(this.#encoded, state.encodedFields);
     this.#encoded = state.encodedFields;
     if (isSame) return true;
     const shape = this.#shape;
     const before = this.#values;
     this.#decode(state);
     if (shape !== this.#shape) return false;
-    for (const [name, bytes] of this.#values) if (!areEqual(before.get(name)!, bytes)) this.readers.wrote(name);
+    for (const [name, bytes] of this.#values) if (!areSameBytes(before.get(name)!, bytes)) this.readers.wrote(name);
     this.readers.committed(0);
     return true;
   }
@@ -56,10 +57,4 @@ export class FieldReaders<Query> {
     this.#shape = JSON.stringify([names, tables, Object.getPrototypeOf(fields) === null]);
     this.#values = new Map(others.map((name) => [name, encodeStored(fields[name], KEEPS_ALL)]));
   }
-}
-
-function areEqual(a: Uint8Array, b: Uint8Array): boolean {
-  if (a.length !== b.length) return false;
-  if (a !== b) for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
-  return true;
 }
