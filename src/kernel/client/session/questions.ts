@@ -61,10 +61,6 @@ export class Questions {
     });
   }
 
-  get size(): number {
-    return this.#all.size;
-  }
-
   /** The number of unanswered questions on this connection. */
   get inFlight(): number {
     return this.#inFlight;

@@ -19,10 +19,6 @@ const FRAME_VERSION = 1;
  */
 const SHARED_FRAME_BYTES = 64 * 1024;
 
-export function targetBytesOf(maxBytes: number = MAX_FRAME_BYTES): number {
-  return Math.min(maxBytes, SHARED_FRAME_BYTES);
-}
-
 /** Writes and reads the content of one message type. `read` throws `BadMessage`. */
 export interface MessageCodec<M> {
   readonly code: number;
@@ -51,11 +47,8 @@ export function checked<M extends { readonly type: string }>(
 
 export interface FrameCodec<M> {
   encode(messages: readonly M[]): Uint8Array<ArrayBuffer>;
-  /**
-   * Packs the messages into frames, in order. No frame exceeds `maxBytes`, and only a single message may exceed
-   * `targetBytes`.
-   */
-  encodeMany(messages: readonly M[], maxBytes?: number, targetBytes?: number): Uint8Array<ArrayBuffer>[];
+  /** Packs the messages into frames, in order. No frame exceeds `maxBytes`. */
+  encodeMany(messages: readonly M[], maxBytes?: number): Uint8Array<ArrayBuffer>[];
   decode(frame: Uint8Array): M[];
 }
 
@@ -71,11 +64,8 @@ export function frameCodec<M extends { readonly type: string }>(table: CodecTabl
     return frame;
   }
 
-  function encodeMany(
-    messages: readonly M[],
-    maxBytes: number = MAX_FRAME_BYTES,
-    targetBytes: number = maxBytes,
-  ): Uint8Array<ArrayBuffer>[] {
+  function encodeMany(messages: readonly M[], maxBytes: number = MAX_FRAME_BYTES): Uint8Array<ArrayBuffer>[] {
+    const targetBytes = Math.min(maxBytes, SHARED_FRAME_BYTES);
     const frames: Uint8Array<ArrayBuffer>[] = [];
     begin(scratch);
     const empty = scratch.length;

@@ -19,14 +19,7 @@ import {
 import { runtimeName, servedResult } from "./result-schemas.ts";
 import { readValue, writeValue } from "./values.ts";
 import { able, accepted, ballot, versions, view } from "./view-schemas.ts";
-import {
-  type CodecTable,
-  checked,
-  type FrameCodec,
-  frameCodec,
-  type MessageCodec,
-  targetBytesOf,
-} from "./wire-frame.ts";
+import { type CodecTable, checked, type FrameCodec, frameCodec, type MessageCodec } from "./wire-frame.ts";
 import {
   bytes,
   clusterId,
@@ -286,7 +279,7 @@ function isSameInvoke(one: PeerMessage, other: PeerMessage): boolean {
 
 /** Packs the messages into frames, in order. A single message above `maxBytes` fails an assertion. */
 export function encodePeerFrames(messages: readonly PeerMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
-  return peer.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
+  return peer.encodeMany(messages, maxBytes);
 }
 
 /** @throws {ViewstampError} `BadMessage` */

@@ -5,7 +5,7 @@
  */
 import type { ClientMessage, ConnectionMessage, ServerMessage } from "../client-messages.ts";
 import { clientCodecs, serverCodecs } from "./wire-client.ts";
-import { type FrameCodec, frameCodec, targetBytesOf } from "./wire-frame.ts";
+import { type FrameCodec, frameCodec } from "./wire-frame.ts";
 
 type ClientFrameMessage = ClientMessage | ConnectionMessage;
 
@@ -20,7 +20,7 @@ export function encodeClientFrames(
   messages: readonly ClientFrameMessage[],
   maxBytes?: number,
 ): Uint8Array<ArrayBuffer>[] {
-  return client.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
+  return client.encodeMany(messages, maxBytes);
 }
 
 /** @throws {ViewstampError} `BadMessage` */
@@ -33,7 +33,7 @@ export function encodeServerFrame(messages: readonly ServerMessage[]): Uint8Arra
 }
 
 export function encodeServerFrames(messages: readonly ServerMessage[], maxBytes?: number): Uint8Array<ArrayBuffer>[] {
-  return server.encodeMany(messages, maxBytes, targetBytesOf(maxBytes));
+  return server.encodeMany(messages, maxBytes);
 }
 
 /** @throws {ViewstampError} `BadMessage` */
