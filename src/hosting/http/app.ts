@@ -3,12 +3,10 @@
  * @module
  */
 import { Hono } from "hono";
-import { canonicalUrl } from "../../kernel/client/connection/cluster-list.ts";
 import { type HttpHandler, type HttpReply, type HttpRequest, replyOf } from "../../kernel/protocol/http.ts";
 import { DOT_SEGMENT, HAS_DOT_SEGMENT } from "../../kernel/protocol/http-paths.ts";
-import type { Transport } from "../../kernel/protocol/transport.ts";
 import type { HttpNode } from "../../kernel/replica/monitor.ts";
-import { dialLoopback } from "./api/loopback.ts";
+import { withLoopback } from "./api/loopback.ts";
 import { apiHandler } from "./api/routes.ts";
 import type { Sha256 } from "./api/upstream.ts";
 import { dashboardRoutes } from "./dashboard/routes.ts";
@@ -51,13 +49,7 @@ export function nodeRoutes(node: HttpNode, sha256: Sha256): (request: Request) =
 
 /** The dashboard alone, for `viewstamp ui`, which checks its callers itself. The node may have no port to dial. */
 export function localDashboard(node: HttpNode): (request: Request) => Response | Promise<Response> {
-  const transport: Transport = {
-    dial: (url, handler) =>
-      canonicalUrl(url) === canonicalUrl(node.advertised())
-        ? dialLoopback(node.accept, handler)
-        : node.transport.dial(url, handler),
-    listen: (...all) => node.transport.listen(...all),
-  };
+  const transport = withLoopback(node, () => node.advertised());
   return dashboardRoutes({ ...node, transport }).onError(errorResponse).fetch;
 }
 

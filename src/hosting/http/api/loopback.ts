@@ -2,12 +2,20 @@
  * Connects a node to itself without a socket. Its advertised address may be one that only others can reach.
  * @module
  */
-import type { Connection, ConnectionHandler } from "../../../kernel/protocol/transport.ts";
+import { canonicalUrl } from "../../../kernel/client/connection/cluster-list.ts";
+import type { Connection, ConnectionHandler, Transport } from "../../../kernel/protocol/transport.ts";
+import type { HttpNode } from "../../../kernel/replica/monitor.ts";
 
-export function dialLoopback(
-  accept: (connection: Connection) => ConnectionHandler,
-  dialer: ConnectionHandler,
-): Connection {
+/** The node's transport, except that a dial of the address `own` uses no socket. */
+export function withLoopback({ transport, accept }: HttpNode, own: () => string): Transport {
+  return {
+    dial: (url, handler) =>
+      canonicalUrl(url) === canonicalUrl(own()) ? dialLoopback(accept, handler) : transport.dial(url, handler),
+    listen: (...all) => transport.listen(...all),
+  };
+}
+
+function dialLoopback(accept: HttpNode["accept"], dialer: ConnectionHandler): Connection {
   const near = new LoopbackEnd();
   const far = new LoopbackEnd();
   near.other = far;

@@ -7,18 +7,16 @@
 
 import { nodeCredential } from "../../../kernel/auth/node-credential.ts";
 import { sleep } from "../../../kernel/client/aborts.ts";
-import { canonicalUrl } from "../../../kernel/client/connection/cluster-list.ts";
 import type { ClientCore } from "../../../kernel/client/contract.ts";
 import { startCore } from "../../../kernel/client/core.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
 import { SYSTEM_MACHINE } from "../../../kernel/protocol/machine-versions.ts";
-import type { Transport } from "../../../kernel/protocol/transport.ts";
 import type { HttpNode } from "../../../kernel/replica/monitor.ts";
 import { CLIENT_SERVICES } from "../../../services/app/services.ts";
 import { GATEWAY_MACHINE } from "../../../services/gateway/calls.ts";
 import { AnswerBudget } from "./answer-budget.ts";
 import { EventFeed } from "./event-feed.ts";
-import { dialLoopback } from "./loopback.ts";
+import { withLoopback } from "./loopback.ts";
 import { RequestMemory } from "./request-memory.ts";
 
 /** How long a request waits for the cluster. It covers a failover many times. */
@@ -92,7 +90,7 @@ export class Upstream {
       services: CLIENT_SERVICES,
       cluster: [own, ...others],
       clusterId,
-      transport: this.#transport(own),
+      transport: withLoopback(this.#node, () => own),
       environment,
       // The user's machines are not listed: the primary may lack one that is being added, and would refuse the
       // connection.
@@ -114,15 +112,6 @@ export class Upstream {
       wakeAll();
     });
     return core;
-  }
-
-  #transport(own: string): Transport {
-    const { transport, accept } = this.#node;
-    return {
-      dial: (url, handler) =>
-        canonicalUrl(url) === canonicalUrl(own) ? dialLoopback(accept, handler) : transport.dial(url, handler),
-      listen: (...all) => transport.listen(...all),
-    };
   }
 }
 
