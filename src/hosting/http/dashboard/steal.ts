@@ -1,8 +1,6 @@
 import type { ClientCore } from "../../../kernel/client/contract.ts";
-import { hasCode } from "../../../kernel/protocol/errors.ts";
 import { LockClient } from "../../../services/locks/client/client.ts";
 import { type EndGrantsReply, type GrantsToEnd, LOCK_MACHINE } from "../../../services/locks/machine/messages.ts";
-import { invalidInput } from "../errors.ts";
 import type { Steal, Stolen } from "./api.ts";
 import type { Caller } from "./caller.ts";
 
@@ -49,10 +47,5 @@ async function stealCached(locks: LockClient, name: string, session: string): Pr
 
 async function endDelay(core: ClientCore, name: string, token: bigint): Promise<boolean> {
   const input: GrantsToEnd = { name, tokens: [token], isLast: true, endsDelay: true };
-  try {
-    return ((await core.execute("locks", "endGrants", input)) as EndGrantsReply).length > 0;
-  } catch (error) {
-    if (!hasCode(error, "InvalidInput")) throw error;
-    throw invalidInput("a lock delay can be ended only once the cluster has switched to feature level 7");
-  }
+  return ((await core.execute("locks", "endGrants", input)) as EndGrantsReply).length > 0;
 }
