@@ -4,6 +4,7 @@
  */
 
 interface Builtins {
+  readonly child_process: typeof import("node:child_process");
   readonly crypto: typeof import("node:crypto");
   readonly dns: typeof import("node:dns");
   readonly fs: typeof import("node:fs");

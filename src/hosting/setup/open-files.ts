@@ -2,11 +2,9 @@
  * The process's limit on open files.
  * @module
  */
+import { builtin } from "../../../transports/builtin.ts";
 import { hasEveryPermission } from "./runtime.ts";
 
-/** A module's name is in a variable, so that a bundler for browsers does not try to resolve the import. */
-const fsModule: string = "node:fs";
-const childModule: string = "node:child_process";
 const LIMITS_FILE = "/proc/self/limits";
 
 /** The soft limit (`ulimit -n`), or `undefined` if there is none or the runtime does not reveal it. */
@@ -21,17 +19,13 @@ export async function maxOpenFiles(): Promise<number | undefined> {
   }
 }
 
-async function fromProc(): Promise<unknown> {
-  const fs: typeof import("node:fs") = await import(/* webpackIgnore: true */ /* @vite-ignore */ fsModule);
-  return /^Max open files\s+(\d+)/m.exec(fs.readFileSync(LIMITS_FILE, "utf8"))?.[1];
+function fromProc(): string | undefined {
+  return /^Max open files\s+(\d+)/m.exec(builtin("fs").readFileSync(LIMITS_FILE, "utf8"))?.[1];
 }
 
 /** A child inherits the limit. `process.report` has it too, but can block for seconds. */
-async function fromShell(): Promise<unknown> {
-  const { execFile }: typeof import("node:child_process") = await import(
-    /* webpackIgnore: true */ /* @vite-ignore */ childModule
-  );
+function fromShell(): Promise<string> {
   return new Promise((resolve) =>
-    execFile("/bin/sh", ["-c", "ulimit -n"], { timeout: 1000 }, (_, text) => resolve(text)),
+    builtin("child_process").execFile("/bin/sh", ["-c", "ulimit -n"], { timeout: 1000 }, (_, text) => resolve(text)),
   );
 }
