@@ -9,19 +9,33 @@
 
 import { Proposer } from "../paxos/proposer.ts";
 import { assert } from "../protocol/errors.ts";
-import type { Accepted, Promised, Refused } from "../protocol/messages.ts";
+import type { Accepted, PeerMessage, Promised, Refused } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import { type Identity, type Member, type NodeId, primaryOf, sameIdentity, type View } from "../protocol/view.ts";
 import { backoffMs } from "../util/backoff.ts";
 import type { SeededRandom } from "../util/random.ts";
 import type { AddressBook } from "./address-book.ts";
-import type { Campaign } from "./campaign.ts";
 import type { NewestView } from "./newest-view.ts";
 import { type Intent, nextView, type OperatorChange, type Situation } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
 import { Renewals } from "./renewals.ts";
 import type { Suspicions } from "./suspicions.ts";
 import { timeout } from "./timeouts.ts";
+
+interface Campaign {
+  readonly intent: Intent;
+  readonly proposer: Proposer;
+  /**
+   * The number of the disk write that stores this node's own promise or acceptance. That vote counts only once the
+   * write is durable, and this field is then reset to 0.
+   */
+  ownWrite: number;
+  /** The `prepare` or `accept` that is resent to acceptors that have not answered. */
+  message: PeerMessage;
+  sentAt: number;
+  /** The time at which a majority had promised. */
+  quorumAt: number | undefined;
+}
 
 export interface CampaignsSetup {
   readonly newest: NewestView;
@@ -112,6 +126,7 @@ export class Campaigns {
     if (campaign !== undefined && isUnanswered(campaign, id)) this.#send(campaign, [id]);
   }
 
+  /** Proposes the view with this learner as a member. Only the primary calls this, after it has stopped appending. */
   admit(learner: Member, now: number): void {
     assert(this.#newest.leads, "only the leading primary admits a learner");
     if (this.#learner !== undefined && sameIdentity(this.#learner, learner)) return;
@@ -134,11 +149,13 @@ export class Campaigns {
     this.#restart(now);
   }
 
+  /** Makes a diverged or slow primary propose this member as its successor. `undefined` cancels the proposal. */
   passOn(successor: NodeId | undefined): void {
     assert(successor === undefined || this.#newest.leads, "only the leading primary names a successor");
     this.#successor = successor;
   }
 
+  /** Makes the primary propose a view without these slow members. An empty list cancels the proposal. */
   demote(ids: readonly NodeId[]): void {
     assert(
       this.#newest.leads && !ids.includes(this.#newest.self.id),
@@ -159,6 +176,7 @@ export class Campaigns {
     if (intent?.kind === "passOn" || (intent?.kind === "shrink" && intent.change !== undefined)) this.abandon(now);
   }
 
+  /** Call when an acceptor reports an accepted value for the next instance. Reads block until that instance ends. */
   runInstance(): void {
     if (!this.#mustFinish) this.#output.path("acceptedValueMet");
     this.#mustFinish = true;

@@ -16,16 +16,7 @@ import {
   oldestOf,
   withoutPassive,
 } from "../protocol/machine-versions.ts";
-import type {
-  Accept,
-  Accepted,
-  Confirm,
-  Confirmed,
-  Decided,
-  Genesis,
-  PeerMessage,
-  Prepare,
-} from "../protocol/messages.ts";
+import type { Accept, Confirm, Confirmed, Decided, Genesis, PeerMessage, Prepare } from "../protocol/messages.ts";
 import type { CoreOptions } from "../protocol/options.ts";
 import type { DurableState } from "../protocol/storage.ts";
 import {
@@ -40,12 +31,10 @@ import {
 } from "../protocol/view.ts";
 import type { SeededRandom } from "../util/random.ts";
 import { AddressBook } from "./address-book.ts";
-import type { Campaign } from "./campaign.ts";
 import { Campaigns } from "./campaigns.ts";
 import { Bootstrap } from "./genesis.ts";
 import type { Liveness } from "./liveness.ts";
 import { NewestView } from "./newest-view.ts";
-import type { OperatorChange } from "./next-view.ts";
 import type { ConfigOutput } from "./output.ts";
 import { Paces } from "./pace.ts";
 import { Removals } from "./removals.ts";
@@ -78,11 +67,11 @@ export class Config {
   readonly suspicions: Suspicions;
   readonly paces: Paces;
   readonly removals: Removals;
+  readonly campaigns: Campaigns;
   readonly #options: CoreOptions;
   readonly #output: ConfigOutput;
   readonly #newest: NewestView;
   readonly #voting: Voting;
-  readonly #campaigns: Campaigns;
   readonly #bootstrap: Bootstrap | undefined;
   /** The machines with which this node would begin a cluster. */
   readonly #build: Build;
@@ -112,7 +101,7 @@ export class Config {
     this.paces = new Paces(options, this.removals);
     this.addresses = addresses;
     this.#voting = new Voting(newest, suspicions, options, output);
-    this.#campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
+    this.campaigns = new Campaigns({ newest, suspicions, addresses, options, output, random });
     this.#build = { supported, releasedMachines };
     // Keep the kernel's system machine, so that a cluster can also be created with a node that lacks the services.
     this.#initial = withoutPassive(
@@ -157,10 +146,6 @@ export class Config {
     return this.suspicions.liveness;
   }
 
-  get campaign(): Campaign | undefined {
-    return this.#campaigns.current;
-  }
-
   isMember(node?: Identity): boolean {
     return this.#newest.isMember(node);
   }
@@ -179,17 +164,12 @@ export class Config {
     return this.view !== undefined && this.view.members.length < this.#options.minCopies;
   }
 
-  /** Whether an `accept` that adds a member has been sent. The primary then appends nothing more in its view. */
-  get isAdmissionSent(): boolean {
-    return this.#campaigns.isAdmissionSent;
-  }
-
   linkUp(peer: Identity): void {
     this.suspicions.linkUp(peer);
     this.#bootstrap?.linkUp(peer);
     this.#freshSentAt = Number.NEGATIVE_INFINITY;
     this.#output.send(peer.id, { type: "fetch", vid: this.#newest.vid }, this.viewWrite);
-    this.#campaigns.linkUp(peer.id);
+    this.campaigns.linkUp(peer.id);
   }
 
   linkDown(id: NodeId, refused: boolean, now: number): void {
@@ -218,14 +198,14 @@ export class Config {
       case "prepare":
         return this.#onPrepare(from, message, now);
       case "promise":
-        this.#campaigns.onPromise(from, message, now);
+        this.campaigns.onPromise(from, message, now);
         return undefined;
       case "accept":
         return this.#onAccept(from, message, now);
       case "accepted":
-        return this.#onAccepted(from, message, now);
+        return this.#decide(this.campaigns.onAccepted(from, message), now);
       case "refused":
-        this.#campaigns.onRefused(message, now);
+        this.campaigns.onRefused(message, now);
         return undefined;
       case "decided":
         return this.#onDecided(message, now);
@@ -238,8 +218,8 @@ export class Config {
     }
   }
 
-  onDurable(write: number, now: number, tookMs: number = 0): View | undefined {
-    return this.#decide(this.#campaigns.onDurable(write, now, tookMs), now);
+  onDurable(write: number, now: number, tookMs: number): View | undefined {
+    return this.#decide(this.campaigns.onDurable(write, now, tookMs), now);
   }
 
   tick(now: number): View | undefined {
@@ -256,44 +236,7 @@ export class Config {
    */
   act(now: number): void {
     if (this.isMember()) this.suspicions.watch(now);
-    this.#campaigns.tick(now);
-  }
-
-  /** Proposes the view with this learner as a member. Only the primary calls this, after it has stopped appending. */
-  admit(learner: Member, now: number): void {
-    this.#campaigns.admit(learner, now);
-  }
-
-  /** Returns `false` if the admission's `accept` has been sent, which cannot be undone. */
-  cancelAdmit(now: number): boolean {
-    return this.#campaigns.cancelAdmit(now);
-  }
-
-  handOver(now: number): void {
-    this.#campaigns.handOver(now);
-  }
-
-  /** Makes a diverged or slow primary propose this member as its successor. `undefined` cancels the proposal. */
-  passOn(successor: NodeId | undefined): void {
-    this.#campaigns.passOn(successor);
-  }
-
-  /** Makes the primary propose a view without these slow members. An empty list cancels the proposal. */
-  demote(ids: readonly NodeId[]): void {
-    this.#campaigns.demote(ids);
-  }
-
-  change(change: OperatorChange, now: number): void {
-    this.#campaigns.change(change, now);
-  }
-
-  cancelChange(now: number): void {
-    this.#campaigns.cancelChange(now);
-  }
-
-  /** Call when an acceptor reports an accepted value for the next instance. Reads block until that instance ends. */
-  runInstance(): void {
-    this.#campaigns.runInstance();
+    this.campaigns.tick(now);
   }
 
   /**
@@ -322,7 +265,7 @@ export class Config {
     }
     const adopted = message.view.vid > this.#newest.vid ? this.#adopt(message.view, now) : undefined;
     if (message.view.vid < this.#newest.vid) this.sendView(from.id, now);
-    else if (this.#voting.onPrepare(from, message, this.#campaigns.isHandingOver, now)) this.#campaigns.overtaken(now);
+    else if (this.#voting.onPrepare(from, message, this.campaigns.isHandingOver, now)) this.campaigns.overtaken(now);
     return adopted;
   }
 
@@ -330,12 +273,8 @@ export class Config {
     const next = this.#newest.vid + 1;
     if (message.instance > next) this.#output.send(from.id, { type: "fetch", vid: next - 1 }, this.viewWrite);
     else if (message.instance < next) this.sendView(from.id, now);
-    else if (this.#voting.onAccept(from, message)) this.#campaigns.overtaken(now);
+    else if (this.#voting.onAccept(from, message)) this.campaigns.overtaken(now);
     return undefined;
-  }
-
-  #onAccepted(from: Identity, message: Accepted, now: number): View | undefined {
-    return this.#decide(this.#campaigns.onAccepted(from, message), now);
   }
 
   /**
@@ -367,7 +306,7 @@ export class Config {
   #adopt(view: View, now: number): View {
     const previous = this.view;
     this.#newest.adopt(view, this.#output.persist({ kind: "view", view }));
-    this.#campaigns.onView(now);
+    this.campaigns.onView(now);
     if (!this.leads) this.paces.stopLeading();
     this.suspicions.onView(previous, view, now);
     const bootstrapper = this.#bootstrap?.bootstrapper;

@@ -115,7 +115,7 @@ test("earlier short silences of a member do not delay the detection of its crash
   for (let silence = 1; silence <= 9; silence++) {
     world.run(8000);
     world.drop = (from) => from === "c";
-    world.until("a begins to replace it", () => world.node("a").core.config.campaign !== undefined, 2000);
+    world.until("a begins to replace it", () => world.node("a").core.config.campaigns.current !== undefined, 2000);
     world.drop = () => false;
     world.until("it gives that up", () => pathCount(world, "a", "campaignAbandoned") === silence);
   }

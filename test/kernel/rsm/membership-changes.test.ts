@@ -57,7 +57,7 @@ test("a change is decided even if another node has abandoned a proposal", () => 
     isDuel ||= from === "c" && type === "prepare";
     return isDuel && from === "b" && type === "promise";
   };
-  world.until("b gives up for c", () => isDuel && world.node("b").core.config.campaign === undefined, 3000);
+  world.until("b gives up for c", () => isDuel && world.node("b").core.config.campaigns.current === undefined, 3000);
   isFaulty = false;
   world.run(5000);
   assert.is(world.node("a").core.view?.vid, 1);

@@ -295,7 +295,7 @@ test("a stall during an admission leaves no request without an answer", () => {
     (from === "b" && type === "invoked") || type === "accepted" || type === "accept";
   world.until("c joins", () => world.sent.some(({ from, message }) => from === "c" && message.type === "join"));
   request(world, "a", session, 1);
-  world.until("its accept has left", () => world.node("a").core.config.isAdmissionSent, 3000);
+  world.until("its accept has left", () => world.node("a").core.config.campaigns.isAdmissionSent, 3000);
   assert.ok(world.node("a").core.commit < world.node("a").core.log.end, "the request is stamped and not committed");
   world.run(1500);
   const refused = answer(world, "a", "requestRefused");

@@ -31,7 +31,7 @@ test("no entry is appended after an admission's accept is sent, however long the
   const session = open(world, "a", 60_000);
   world.drop = (_from, _to, { type }) => type === "accept" || type === "accepted";
   world.restart("c");
-  world.until("the accept has left", () => world.node("a").core.config.isAdmissionSent, 3000);
+  world.until("the accept has left", () => world.node("a").core.config.campaigns.isAdmissionSent, 3000);
   const { end } = world.node("a").core.log;
   for (let number = 1; number <= 40; number++) {
     world.run(100);

@@ -10,7 +10,7 @@ import { LazyEntry } from "../../protocol/codec/lazy-entry.ts";
 import type { Entry } from "../../protocol/entry.ts";
 import { assert } from "../../protocol/errors.ts";
 import type { Span } from "../../protocol/messages.ts";
-import { sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
+import type { Viewstamp } from "../../protocol/view.ts";
 import { PagedList } from "../../util/paged-list.ts";
 import { PACK_ENTRIES, PackedEntries } from "./packed-entries.ts";
 
@@ -168,7 +168,7 @@ export class Log {
         return this.#base;
       }
     }
-    return this.contains(base) || sameViewstamp(base, this.#base) ? base : undefined;
+    return this.contains(base) ? base : undefined;
   }
 }
 

@@ -40,7 +40,7 @@ export class MembershipChanges {
     const change = changeOf(message);
     // Check this first, because an outdated view cannot even prove that the change is already done.
     const uncertainty = this.#whyUncertain(now);
-    if (uncertainty !== undefined) return this.#node.output.decline(client, message.xid, "BUSY", uncertainty);
+    if (uncertainty !== undefined) return output.decline(client, message.xid, "BUSY", uncertainty);
     if (isDone(view, change)) {
       output.answer(client, { type: "changed", xid: message.xid, vid: view.vid }, config.viewWrite);
       return;
@@ -55,31 +55,26 @@ export class MembershipChanges {
       (change.action === "add" && config.addresses.isAlone ? ALONE : changeProblem(view, change, options)) ??
       this.#successorProblem(view, change, now) ??
       this.#majorityProblem(view, change, now);
-    if (problem !== undefined) return this.#node.output.decline(client, message.xid, "INVALID", problem);
+    if (problem !== undefined) return output.decline(client, message.xid, "INVALID", problem);
     this.#pending = { client, xid: message.xid, change, since: now };
-    config.change(change, now);
+    config.campaigns.change(change, now);
   }
 
   onView(view: View): void {
     const pending = this.#pending;
     if (pending === undefined) return;
     this.#pending = undefined;
-    if (isDone(view, pending.change)) {
-      this.#node.output.answer(
-        pending.client,
-        { type: "changed", xid: pending.xid, vid: view.vid },
-        this.#node.config.viewWrite,
-      );
-    } else {
-      this.#node.output.decline(pending.client, pending.xid, "BUSY", "another view was decided first");
-    }
+    const { config, output } = this.#node;
+    const { client, xid, change } = pending;
+    if (isDone(view, change)) output.answer(client, { type: "changed", xid, vid: view.vid }, config.viewWrite);
+    else output.decline(client, xid, "BUSY", "another view was decided first");
   }
 
   tick(now: number): void {
     const pending = this.#pending;
     if (pending === undefined || now - pending.since < timeout(this.#node.options, "operatorChange")) return;
     this.#pending = undefined;
-    this.#node.config.cancelChange(now);
+    this.#node.config.campaigns.cancelChange(now);
     this.#node.output.decline(
       pending.client,
       pending.xid,
@@ -99,7 +94,7 @@ export class MembershipChanges {
     if (this.#pending !== undefined) return "another membership change is in progress";
     if (config.acceptor.accepted !== undefined) {
       // The proposer may have given up, so this node finishes the Paxos instance.
-      config.runInstance();
+      config.campaigns.runInstance();
       return "a view change is in progress";
     }
     return config.suspicions.reachesMajority(now) ? undefined : "the primary cannot reach a majority of the nodes";

@@ -15,6 +15,7 @@ import { assert } from "../../protocol/errors.ts";
 import type { Leveled } from "../../protocol/messages.ts";
 import { type Identity, sameIdentity, sameViewstamp, type Viewstamp } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
+import type { LedView } from "./led-view.ts";
 import type { Progress } from "./progress.ts";
 
 type Dependencies = Uses<"log">;
@@ -34,15 +35,15 @@ interface Attempt {
 
 export class Admission {
   readonly #node: Dependencies;
-  readonly #vid: number;
+  readonly #led: LedView;
   #attempt: Attempt | undefined;
   #tickedAt: number | undefined;
   /** The time between the last two ticks. Slow handlers can make it longer than a heartbeat. */
   #tickGapMs = 0;
 
-  constructor(node: Dependencies, vid: number) {
+  constructor(node: Dependencies, led: LedView) {
     this.#node = node;
-    this.#vid = vid;
+    this.#led = led;
   }
 
   /**
@@ -50,7 +51,7 @@ export class Admission {
    * view.
    */
   get blocksAppends(): boolean {
-    return this.#attempt !== undefined || this.#node.config.isAdmissionSent;
+    return this.#attempt !== undefined || this.#node.config.campaigns.isAdmissionSent;
   }
 
   /**
@@ -88,9 +89,9 @@ export class Admission {
   onLeveled(from: Identity, message: Leveled, now: number): void {
     const attempt = this.#attempt;
     if (attempt === undefined || !sameIdentity(from, attempt.learner.peer)) return;
-    if (message.vid !== this.#vid || !sameViewstamp(message.through, attempt.through)) return;
+    if (message.vid !== this.#led.view.vid || !sameViewstamp(message.through, attempt.through)) return;
     assert(attempt.through.seqno === this.#node.log.end, "the learner's promise covers the whole log");
-    this.#node.config.admit({ ...attempt.learner.peer, url: attempt.learner.url }, now);
+    this.#node.config.campaigns.admit({ ...attempt.learner.peer, url: attempt.learner.url }, now);
   }
 
   tick(now: number): void {
@@ -100,7 +101,7 @@ export class Admission {
     if (attempt === undefined) return;
     const { peer } = attempt.learner;
     const { config, options, output } = this.#node;
-    if (now - attempt.startedAt > config.removals.admissionTimeoutMs(peer, now) && config.cancelAdmit(now)) {
+    if (now - attempt.startedAt > config.removals.admissionTimeoutMs(peer, now) && config.campaigns.cancelAdmit(now)) {
       config.removals.admissionFailed(peer, now);
       this.#attempt = undefined;
       output.path("admitGivenUp");
@@ -111,7 +112,6 @@ export class Admission {
   }
 
   #askForPromise({ learner, through }: Attempt): void {
-    const { output, config } = this.#node;
-    output.send(learner.peer.id, { type: "level", vid: this.#vid, through }, config.viewWrite);
+    this.#led.send(learner.peer.id, { type: "level", vid: this.#led.view.vid, through });
   }
 }

@@ -4,23 +4,21 @@
  * @module
  */
 import type { SlowNode } from "../../protocol/client-messages.ts";
-import type { Identity, NodeId, View } from "../../protocol/view.ts";
+import type { Identity, NodeId } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
-import type { Progress } from "./progress.ts";
+import type { LedView } from "./led-view.ts";
 
-type Dependencies = Uses<"log" | "readiness" | "versions">;
+type Dependencies = Uses<"readiness">;
 
 export class Demotion {
   readonly #node: Dependencies;
-  readonly #view: View;
-  readonly #progress: ReadonlyMap<NodeId, Progress>;
+  readonly #led: LedView;
   /** The backup that this primary has chosen to hand over to. */
   #successor: Identity | undefined;
 
-  constructor(node: Dependencies, view: View, progress: ReadonlyMap<NodeId, Progress>) {
+  constructor(node: Dependencies, led: LedView) {
     this.#node = node;
-    this.#view = view;
-    this.#progress = progress;
+    this.#led = led;
   }
 
   /** Call on every tick of an active view, with the members that are slow. */
@@ -29,17 +27,17 @@ export class Demotion {
     const { paces, self } = config;
     const leaving = this.#leaving(slow, now);
     const own = leaving.includes(self.id) ? paces.of(self).slow : undefined;
-    config.demote(own === undefined ? leaving : []);
+    config.campaigns.demote(own === undefined ? leaving : []);
     this.#handOver(own, leaving);
   }
 
   /** The slow members that the view can do without. */
   #leaving(slow: readonly NodeId[], now: number): NodeId[] {
     const { suspicions } = this.#node.config;
-    const { members } = this.#view;
+    const { members } = this.#led.view;
     if (slow.length === 0 || members.some((member) => suspicions.reason(member, now) !== undefined)) return [];
     // Remove no node during a rolling upgrade: removing the last member with an older build would trigger the switch.
-    const areBuildsKnown = this.#backups().every(({ connection }) => connection.supported !== undefined);
+    const areBuildsKnown = this.#led.backups.every(({ connection }) => connection.supported !== undefined);
     if (!areBuildsKnown || this.hasOtherBuild()) return [];
     return slow.slice(0, Math.max(0, members.length - suspicions.minMembers));
   }
@@ -47,29 +45,25 @@ export class Demotion {
   /** `own` is set if this primary has found itself slow and should leave the view. */
   #handOver(own: SlowNode | undefined, leaving: readonly NodeId[]): void {
     const { config, output } = this.#node;
-    const [fastest] = this.#backups()
+    const [fastest] = this.#led.backups
       .filter(({ peer, isDiverged }) => own !== undefined && isDiverged !== true && !leaving.includes(peer.id))
       .map(({ peer }) => peer)
       .sort((a, b) => config.paces.of(a).lastMeanMs - config.paces.of(b).lastMeanMs);
     if (fastest === this.#successor) return;
     this.#successor = fastest;
-    config.passOn(fastest?.id);
+    config.campaigns.passOn(fastest?.id);
     if (own === undefined || fastest === undefined) return;
     output.path("slowPrimaryHandedOver");
     // Without this message the successor would need seconds to reach the same verdict.
     const { ackMs, majorityMs } = own;
-    output.send(fastest.id, { type: "slow", vid: this.#view.vid, ackMs, majorityMs }, config.viewWrite);
+    this.#led.send(fastest.id, { type: "slow", vid: this.#led.view.vid, ackMs, majorityMs });
   }
 
   /** Whether a backup offers different machine versions from this node, as during a rolling upgrade. */
   hasOtherBuild(): boolean {
     const own = JSON.stringify(this.#node.readiness.hold.allowed);
-    return this.#backups().some(
+    return this.#led.backups.some(
       ({ connection: { supported } }) => supported !== undefined && JSON.stringify(supported) !== own,
     );
-  }
-
-  #backups(): Progress[] {
-    return [...this.#progress.values()].filter(({ isLearner }) => !isLearner);
   }
 }

@@ -101,7 +101,7 @@ export class Learners {
    */
   maybeAdmit(now: number): void {
     const { config, results } = this.#node;
-    if (this.#admission.blocksAppends || config.campaign !== undefined) return;
+    if (this.#admission.blocksAppends || config.campaigns.current !== undefined) return;
     const suspected = this.#led.view.members.some((member) => config.suspicions.reason(member, now) !== undefined);
     // If this primary has diverged, a learner may be the only replica that can lead.
     const waitsForLearner = config.lacksReplicas || results.isDiverged;

@@ -44,6 +44,10 @@ export class LedView {
     return this.phase === "active";
   }
 
+  get backups(): Progress[] {
+    return [...this.followers.values()].filter(({ isLearner }) => !isLearner);
+  }
+
   /** Returns `undefined` if `peer` is not a follower, or is a different incarnation of a follower. */
   progressOf(peer: Identity): Progress | undefined {
     const progress = this.followers.get(peer.id);

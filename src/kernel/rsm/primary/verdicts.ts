@@ -6,12 +6,13 @@
  */
 import { timeout } from "../../config/timeouts.ts";
 import type { SlowNode } from "../../protocol/client-messages.ts";
-import type { NodeId, View } from "../../protocol/view.ts";
+import type { NodeId } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
 import { Demotion } from "./demotion.ts";
+import type { LedView } from "./led-view.ts";
 import type { Progress } from "./progress.ts";
 
-type Dependencies = Uses<"log" | "durability" | "state" | "snapshots" | "versions" | "readiness">;
+type Dependencies = Uses<"log" | "durability" | "snapshots" | "readiness">;
 
 type Verdict =
   /** The primary has had no connection to it for `suspectMs`. */
@@ -42,20 +43,18 @@ const LATE_TICK = 0.23;
 
 export class Verdicts {
   readonly #node: Dependencies;
-  readonly #view: View;
-  readonly #progress: ReadonlyMap<NodeId, Progress>;
+  readonly #led: LedView;
   readonly #demotion: Demotion;
   /** The last tick at which a backup's silence had another explanation. Only later silence counts. */
   readonly #excusedAt: Map<NodeId, number> = new Map();
   /** The shortest silence that counts as a pause. At least two heartbeats, so a live backup has had one to answer. */
   readonly #floorMs: number;
 
-  constructor(node: Dependencies, view: View, progress: ReadonlyMap<NodeId, Progress>) {
+  constructor(node: Dependencies, led: LedView) {
     const { heartbeatMs, suspectMs, minSuspectMs = suspectMs } = node.options;
     this.#node = node;
-    this.#view = view;
-    this.#progress = progress;
-    this.#demotion = new Demotion(node, view, progress);
+    this.#led = led;
+    this.#demotion = new Demotion(node, led);
     this.#floorMs = Math.max(minSuspectMs, 2 * heartbeatMs);
   }
 
@@ -97,11 +96,11 @@ export class Verdicts {
   }
 
   /** Acts on the verdict of each backup. The tick comes `lateMs` after its deadline. */
-  tick(now: number, lateMs: number, isViewActive: boolean): void {
+  tick(now: number, lateMs: number): void {
     const { config, options, output } = this.#node;
     const { paces, removals, suspicions, self } = config;
-    const backups = [...this.#progress.values()].filter(({ isLearner }) => !isLearner);
-    if (isViewActive) this.#comparePaces(backups, now);
+    const { backups, isActive } = this.#led;
+    if (isActive) this.#comparePaces(backups, now);
     const slow = paces.of(self).isStillSlow ? [self.id] : [];
     for (const backup of backups) {
       const { peer } = backup;
@@ -129,14 +128,14 @@ export class Verdicts {
           slow.push(peer.id);
       }
     }
-    if (isViewActive) this.#demotion.tick(slow, now);
+    if (isActive) this.#demotion.tick(slow, now);
   }
 
   #comparePaces(backups: readonly Progress[], now: number): void {
     const { config, log, snapshots, output } = this.#node;
     const bytes = Math.max(0, ...backups.map(({ inFlight }) => inFlight.bytes));
     const load = {
-      members: this.#view.members,
+      members: this.#led.view.members,
       minMembers: config.suspicions.minMembers,
       backlogMs: (log.end - log.commit) / LEAST_SPEED.sustainedEntriesPerMs + bytes / LEAST_SPEED.sustainedBytesPerMs,
       isSavingSnapshot: snapshots.policy.isSaving,
@@ -178,10 +177,10 @@ export class Verdicts {
     // should be suspected for that.
     const maxSilenceMs = this.#floorMs - options.heartbeatMs / 2;
     let ahead = 1;
-    for (const other of this.#progress.values()) {
+    for (const other of this.#led.followers.values()) {
       if (!other.isLearner && other.acked > acked && config.liveness.silence(other.peer, now) < maxSilenceMs) ahead++;
     }
-    return ahead >= options.minCopies && 2 * ahead > this.#view.acceptors.length;
+    return ahead >= options.minCopies && 2 * ahead > this.#led.view.acceptors.length;
   }
 }
 

@@ -14,8 +14,8 @@ import {
   sameVersions,
   withoutPassive,
 } from "../../protocol/machine-versions.ts";
-import type { NodeId } from "../../protocol/view.ts";
 import type { Uses } from "../components.ts";
+import type { LedView } from "../primary/led-view.ts";
 import type { Progress } from "../primary/progress.ts";
 
 type Dependencies = Uses<"log" | "durability" | "state" | "readiness" | "machinesRecord">;
@@ -29,17 +29,14 @@ interface Attempt {
 
 export class Upgrade {
   readonly #node: Dependencies;
-  readonly #vid: number;
-  /** The view's backups and learners. */
-  readonly #progress: ReadonlyMap<NodeId, Progress>;
+  readonly #led: LedView;
   #attempt: Attempt | undefined;
   /** The cluster runs the newest versions of this build. That cannot change, because versions never decrease. */
   #runsNewest = false;
 
-  constructor(node: Dependencies, vid: number, progress: ReadonlyMap<NodeId, Progress>) {
+  constructor(node: Dependencies, led: LedView) {
     this.#node = node;
-    this.#vid = vid;
-    this.#progress = progress;
+    this.#led = led;
   }
 
   /** The versions to upgrade to now, once every member has promised to support them; otherwise `undefined`. */
@@ -49,7 +46,7 @@ export class Upgrade {
     const to = this.#wanted();
     if (to === undefined || !sameVersions(attempt.to, to)) return undefined;
     if (this.#node.durability.write < attempt.ownWrite) return undefined;
-    return this.#members().every((member) => hasPromised(member, to)) ? to : undefined;
+    return this.#led.backups.every((member) => hasPromised(member, to)) ? to : undefined;
   }
 
   /** The versions that the cluster is expected to upgrade to soon without an operator's action, if any. */
@@ -80,12 +77,11 @@ export class Upgrade {
       this.#attempt = { to, ownWrite, askedAt: Number.NEGATIVE_INFINITY };
     }
     const attempt = this.#attempt;
-    const { options, output, config } = this.#node;
-    if (now - attempt.askedAt < options.heartbeatMs) return;
+    if (now - attempt.askedAt < this.#node.options.heartbeatMs) return;
     attempt.askedAt = now;
-    for (const member of this.#members()) {
+    for (const member of this.#led.backups) {
       if (hasPromised(member, to)) continue;
-      output.send(member.peer.id, { type: "ready", vid: this.#vid, versions: to }, config.viewWrite);
+      this.#led.send(member.peer.id, { type: "ready", vid: this.#led.view.vid, versions: to });
     }
   }
 
@@ -123,7 +119,7 @@ export class Upgrade {
   }
 
   #builds(): (readonly SupportedVersions[] | undefined)[] {
-    return this.#members().map((member) => (member.isReplicating ? member.connection.supported : undefined));
+    return this.#led.backups.map((member) => (member.isReplicating ? member.connection.supported : undefined));
   }
 
   #newestOf(builds: readonly (readonly SupportedVersions[])[]): MachineVersion[] | undefined {
@@ -136,10 +132,6 @@ export class Upgrade {
     const needsDate = machine.build.calendarVersions.some((one) => sameVersions([one], [wanted]));
     if (!needsDate || calendarOffset !== undefined) return wanted;
     return versions.find(({ name }) => name === wanted.name) ?? wanted;
-  }
-
-  #members(): Progress[] {
-    return [...this.#progress.values()].filter(({ isLearner }) => !isLearner);
   }
 }
 

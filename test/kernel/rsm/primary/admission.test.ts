@@ -25,7 +25,7 @@ test("a promise for an abandoned attempt does not count for the next, which asks
     const message = { type: "leveled", vid, through } as const;
     world.step("a", { type: "message", from: world.node("c").member, message });
   };
-  const isProposed = (): boolean => world.node("a").core.config.campaign !== undefined;
+  const isProposed = (): boolean => world.node("a").core.config.campaigns.current !== undefined;
   promise(first);
   assert.not(isProposed(), "what it promised first says nothing of what came since");
   promise(asked().find(isMore) as Level);

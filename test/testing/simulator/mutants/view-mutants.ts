@@ -140,7 +140,7 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
       {
         file: ADMISSION,
         find: "now); this.#askForPromise(attempt);",
-        replace: "now); this.#node.config.admit({ ...learner.peer, url: learner.url }, now);",
+        replace: "now); this.#node.config.campaigns.admit({ ...learner.peer, url: learner.url }, now);",
       },
     ],
     why: "being sent everything is taken for holding it",
@@ -151,8 +151,8 @@ export const VIEW_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: ADMISSION,
-        find: "return this.#attempt !== undefined || this.#node.config.isAdmissionSent;",
-        replace: "return this.#node.config.isAdmissionSent;",
+        find: "return this.#attempt !== undefined || this.#node.config.campaigns.isAdmissionSent;",
+        replace: "return this.#node.config.campaigns.isAdmissionSent;",
       },
     ],
   },
