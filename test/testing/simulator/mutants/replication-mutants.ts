@@ -208,8 +208,8 @@ harmless without the first, and the first is without the second`,
     patches: [
       {
         file: "src/kernel/rsm/primary/leadership.ts",
-        find: "    if (results.isDiverged) return false;\n",
-        replace: "",
+        find: "return !this.#node.results.isDiverged && this.#led.backups",
+        replace: "return this.#led.backups",
       },
     ],
     overrides: { faults: ["other results", "other results in a replay"] },
