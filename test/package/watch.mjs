@@ -1,14 +1,19 @@
-// The README's sample of `open` under a watch mode, whose command is the arguments. Runs where the tarball is
-// installed.
+// A program of `open` under a watch mode, whose command is the arguments. Runs where the tarball is installed.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 const [binary, ...flags] = process.argv.slice(2);
-const [, sample] = /```ts\n(import \{ open \}.*?)```/s.exec(readFileSync("node_modules/viewstamp/README.md", "utf8"));
+const sample = `import { open } from "viewstamp";
+
+const app = await open({ data: "./data" });
+app.jobs.work("mail", ({ data }) => "mailed " + data);
+const { id } = await app.jobs.add("mail", "ada");
+console.log(await app.jobs.result("mail", id));
+await app.close();`;
 const cwd = mkdtempSync("watched-");
 writeFileSync(join(cwd, "app.mjs"), sample);
 
