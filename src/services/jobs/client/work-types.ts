@@ -42,12 +42,6 @@ export interface StepOptions {
   readonly jitter?: number | undefined;
 }
 
-/** @inline */
-type StepTimeLimit = {
-  /** Each try of the step or its `undo` fails with `Timeout` after this many milliseconds. Default: no limit. */
-  readonly timeLimitMs?: number | undefined;
-};
-
 /**
  * The options with which a step or a child is undone if its job fails its last attempt or is cancelled.
  *
@@ -271,7 +265,11 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
   step<Value>(
     name: string,
     run: () => Value | PromiseLike<Value>,
-    options?: StepOptions & UndoOptions<NoInfer<Value>> & StepTimeLimit,
+    options?: StepOptions &
+      UndoOptions<NoInfer<Value>> & {
+        /** Each try of the step or its `undo` fails with `Timeout` after this many milliseconds. Default: no limit. */
+        readonly timeLimitMs?: number | undefined;
+      },
   ): Promise<Value>;
   /**
    * Adds a job once, and waits like `sleep` for its result. The parent keeps that result even if the child is deleted.
@@ -334,7 +332,11 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
   stream<Value>(
     name: string,
     source: StreamSource<Value>,
-    options?: StepOptions & UndoOptions<NoInfer<Value>[]> & StepTimeLimit,
+    options?: StepOptions &
+      UndoOptions<NoInfer<Value>[]> & {
+        /** Each try of the step or its `undo` fails with `Timeout` after this many milliseconds. Default: no limit. */
+        readonly timeLimitMs?: number | undefined;
+      },
   ): Promise<Value[]>;
   /**
    * Chooses a branch of a handler that has changed. Resolves to 1 for a job that passed this point before the call
