@@ -311,6 +311,9 @@ test("status and backups work, and the directory and its backups open whole with
       await run("status", "--verify", "--cluster", url),
       "primary a, serving\nthe cluster runs only viewstamp/kernel\n",
     );
+    const health = await viewstamp("health", "--cluster", url, ...PATIENTLY);
+    assert.is(health.code, 3);
+    assert.match(health.out, /viewstamp\/kernel has no probes.*viewstamp status --wait/);
     await run("snapshot", "save", join(folder, `${sum}.backup`), "--cluster", url);
     return sum;
   }
