@@ -6,8 +6,7 @@
  * The list of nodes is fixed, and not discovered by DNS. Empty nodes cannot tell a first start from a partition, so two
  * groups could otherwise each create a cluster.
  *
- * The bootstrapper may lose its disk and create another view 1. So a fresh node accepts a view 1 only if the view lists
- * its own incarnation, and comes from another member or from the bootstrapper incarnation to which it sent `fresh`.
+ * The bootstrapper may lose its disk and create a second view 1. `mayTake` keeps nodes from joining the lost view.
  * @module
  */
 import { ViewstampError } from "../protocol/errors.ts";
@@ -109,7 +108,11 @@ export class Bootstrap {
     throw new ViewstampError("WrongMachine", `${text}: start all nodes with the same machines`);
   }
 
-  /** Whether a fresh node may accept this `genesis`. It must not join a view 1 that the bootstrapper has lost. */
+  /**
+   * Whether a fresh node may accept this `genesis`. It must not join a view 1 that the bootstrapper has lost. So a view
+   * 1 must list this node's incarnation. The sender must be another member, or the same incarnation of the bootstrapper
+   * that this node sent `fresh` to.
+   */
   mayTake(genesis: Genesis, from: Identity): boolean {
     const { view } = genesis;
     if (view.vid > 1) return true;

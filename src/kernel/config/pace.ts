@@ -1,8 +1,7 @@
 /**
- * Measures on the primary how long each node takes to make a write durable, which is the node's *pace*
- * (docs/internals/view-change.md). Every commit waits for every member, so the primary removes members that lag. The
- * mean shows which nodes are slow, and the slowest recent sample sets how long a backup may be silent. The measurements
- * survive view changes.
+ * Measures each node's *pace* on the primary (docs/internals/view-change.md). The pace is the time that a node takes to
+ * make a write durable. Every commit waits for every member, so the primary removes members whose mean time is too
+ * long. A backup's slowest recent write sets how long it may be silent. The measurements survive view changes.
  * @module
  */
 import type { SlowNode } from "../protocol/client-messages.ts";

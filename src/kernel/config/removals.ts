@@ -1,7 +1,7 @@
 /**
- * Remembers how often each node was removed from the view, and decides when the primary may admit it again
- * (docs/internals/view-change.md). Requests pause when a node is admitted and again when it fails, so a node's wait
- * doubles with each return. The history survives view changes.
+ * Decides when the primary may admit a removed node to the view again (docs/internals/view-change.md). Each admission
+ * delays clients' requests, and so does each failure of a member. So a node must wait twice as long each time that it
+ * comes back. Each node's history survives view changes.
  * @module
  */
 import type { Identity, Incarnation } from "../protocol/view.ts";

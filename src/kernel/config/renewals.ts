@@ -1,7 +1,7 @@
 /**
- * Gives a node its Paxos vote back after it has lost its data. Such a node restarts with a new *incarnation* (the id of
- * its data), which the view does not list as an acceptor. The primary proposes a view that lists it, without waiting
- * for the node to catch up. Otherwise one more failure could leave no majority, although most nodes are up.
+ * Restores the Paxos vote of a node that has lost its data. Such a node restarts with a new *incarnation* (the id of
+ * its data), and only the old incarnation is an acceptor. The primary proposes a view with the new incarnation, even
+ * before the node has caught up. Otherwise one more failure could leave no majority, although most nodes are up.
  * @module
  */
 

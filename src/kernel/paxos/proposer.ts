@@ -1,8 +1,8 @@
 /**
- * Implements the proposer of single-decree Paxos for one ballot: it counts promises and acceptances, and picks the
- * value to propose. The value is the view that follows `base`. The caller, `config/campaigns.ts`, sends the messages.
+ * Implements the proposer of single-decree Paxos for one ballot. It counts promises and acceptances, and picks the
+ * value to propose. The value is the cluster's next view. The caller, `config/campaigns.ts`, sends the messages.
  *
- * Invariant: one ballot has one value, and an adopted value is proposed unchanged.
+ * Invariant: one ballot has one value. If promises report accepted values, it is the one with the highest ballot.
  * @module
  */
 import { type AcceptedValue, type Ballot, compareBallots } from "../protocol/ballot.ts";

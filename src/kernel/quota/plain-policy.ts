@@ -1,7 +1,7 @@
 /**
- * Implements the default rules of the quota on the state's memory. The primary admits a command that grows the state
- * only while the state is below the quota. A command may also declare a *reserve* above the quota, so that it still
- * works in a full cluster. A service can add further rules to these.
+ * Implements the default rules of the memory quota. Once the state has reached the quota, the primary refuses commands
+ * that grow it. A command may declare a *reserve*: extra memory beyond the quota. Such a command still works in a full
+ * cluster. A service can add further rules.
  * @module
  */
 import { largestMachineText, STATE_IS_FULL } from "../protocol/memory-uses.ts";

@@ -1,6 +1,6 @@
 /**
- * Computes how much of its memory quota a state takes, and how much is free (docs/internals/resources.md). The quota is
- * in bytes of heap, and data that lies outside the heap counts for less.
+ * Computes how much of the memory quota is used, and how much is free (docs/internals/resources.md). The quota counts
+ * bytes of heap. A byte outside the heap may count as only a fraction of a byte.
  * @module
  */
 import type { Reserve } from "../protocol/access.ts";

@@ -1,7 +1,7 @@
 /**
- * Stops a node from starting on data whose machine versions it cannot serve. Either its *build* (its release and
- * machine definitions) lacks a version that the data needs, or `upgradeAfterMs` would delay an upgrade that the build
- * cannot work without.
+ * Refuses to start a node that cannot serve the machine versions in its data. There are two causes:
+ * - The node's *build* (its release and machine definitions) lacks a version that the data needs.
+ * - The build needs an upgrade at once, but `upgradeAfterMs` would delay that upgrade.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Opens a node's storage, and caches the data that it has read until the node takes it. The two steps are separate
- * because the public `open` must look at the data to learn which node it is, before it can create that node. This class
- * also closes the storage safely if the start fails in between.
+ * Opens the storage before its node exists, and caches the stored data until the node takes it. The public `open` needs
+ * this order, because it reads the node's id from the data. If the start fails in between, this class closes the
+ * storage safely.
  * @module
  */
 import { assert } from "../protocol/errors.ts";

@@ -1,9 +1,9 @@
 /**
- * Starts a node in seven numbered steps. There are three ways to start one, the functions `open` and `startReplica` and
- * the command `viewstamp serve`, and they differ only in the plan that they pass.
+ * Starts a node in seven steps, which are numbered in the code below. The functions `open` and `startReplica` and the
+ * command `viewstamp serve` all use these steps. Each passes its own `StartPlan`.
  *
- * - `open` learns the node's id from the stored data, so it takes the steps as numbered.
- * - `serve` and `startReplica` are given their id, and do not wait for the replay. Their order is 3, 1, 2, 4, 5, 7.
+ * - `open` learns the node's id from the stored data, so it takes the steps in order.
+ * - `serve` and `startReplica` are given the id, so they begin with step 3. They skip step 6, the wait for the replay.
  * @module
  */
 import type { ViewstampError } from "../protocol/errors.ts";

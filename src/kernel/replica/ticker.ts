@@ -1,7 +1,7 @@
 /**
- * Sets the timer that sends a node's replication logic its next `tick` event. Most commits move that deadline later,
- * and resetting the timer each time would be costly. So the timer is moved only to an earlier time, and is otherwise
- * set again when it fires.
+ * Sets the timer for the next `tick` event of a node's replication logic. Most commits postpone the next tick, and
+ * resetting the timer each time would be costly. So a pending timer is only ever moved to an earlier time. If it fires
+ * before the tick is due, it is set again.
  * @module
  */
 import type { Environment, Timer } from "../protocol/environment.ts";

@@ -1,7 +1,7 @@
 /**
- * Reads the host's uptime, by which the cluster measures how long it was down, and reads it again whenever the wall
- * clock jumps. A jump may mean that the host was suspended, which stops the monotonic clock. Without a new reading, the
- * time asleep would be charged to TTLs that began only after the host woke.
+ * Reads the host's uptime at the start, and whenever the wall clock jumps. The cluster uses the uptime to measure how
+ * long it was down. A jump may mean that the host was suspended, which stops the monotonic clock. Without a new
+ * reading, the time asleep would shorten even the TTLs that began afterwards.
  * @module
  */
 import type { Environment } from "../protocol/environment.ts";

@@ -1,6 +1,6 @@
 /**
- * Reads and writes the file `key-history`, which lists the changes to keys just before the newest snapshot, so that a
- * client's watch can resume across a restart. The file carries that snapshot's id, and is ignored if it differs.
+ * Reads and writes the file `key-history`, which lets a client's watch resume across a restart. The file lists the last
+ * changes to keys before the newest snapshot. A file with another snapshot's id is ignored.
  *
  * Without the file, a watcher only has to read its keys again. So the file is never synced, a corrupt file counts as
  * missing, and a failed write does not fail the storage.

@@ -1,6 +1,6 @@
 /**
- * Appends to a segment by overwriting zeros that were appended ahead of time. To sync a file that has grown, a
- * journaling file system must also commit its journal; a file that keeps its size needs only its data written.
+ * Pads a log segment with zeros, so that later appends only overwrite the zeros. This makes syncs cheaper. If a file
+ * has grown, a sync must also commit the file system's journal.
  * @module
  */
 

@@ -1,9 +1,10 @@
 /**
- * Reads and writes the file `progress`, in which a node notes the hash of its latest results and the handler that a
- * replay is executing. The next start uses it to notice edited code, or to name a handler that crashed the process.
+ * Reads and writes the file `progress`, in which a node leaves two facts for its next start:
+ * - The hash of its latest results. The next start uses the hash to notice edited code.
+ * - The handler that a replay is executing. If that handler crashes the process, the next start can name it.
  *
- * The file has one record, which is overwritten in place. It is never synced, so that no reply waits for a sync, and a
- * torn or corrupt file counts as missing.
+ * The file has one record, which is overwritten in place. The file is never synced, so that no reply waits for a sync.
+ * A torn or corrupt file counts as missing.
  * @module
  */
 

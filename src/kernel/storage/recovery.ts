@@ -1,19 +1,20 @@
 /**
- * Opens a data directory at a node's start, and recovers from a crash (docs/internals/storage.md). What happens depends
- * on the state in which `examination.ts` finds the data:
+ * Opens a data directory at a node's start, and recovers from a crash (docs/internals/storage.md). The next step
+ * depends on the verdict of `examination.ts`:
  *
  * - empty: a new log begins.
  * - sound: a torn write is cut off, the rest is made durable, and the log continues.
  * - corrupt: the log or the newest snapshot has changed or is missing. No older snapshot is tried. The log, the
- * snapshots and the watermark are all renamed to `aside-*`, and a new log begins. The state is empty and has
- * `setAside`, so the node may only rejoin its cluster. A single node has no cluster to rejoin: `open` refuses it, and
- * `serve` waits and warns. Only `viewstamp recover --force` uses the old data again.
+ *   snapshots and the watermark are all renamed to `aside-*`, and a new log begins.
  *
- * Bytes that the disk fails to read count as corrupt, except on a single node. That node refuses to start instead,
- * because the error may be transient and no peer could replace its data.
+ * After corruption the state is empty and marked `setAside`, so the node may only rejoin its cluster. A single node has
+ * no cluster: `open` fails, and `serve` waits and warns. Only `viewstamp recover --force` uses the old data again.
  *
- * Any other I/O error, or a bug, is thrown and leaves the files in place. So does an intact snapshot that the machines
- * cannot restore: `replica/boot.ts` fails the start.
+ * Unreadable bytes count as corrupt, except on a single node. That node refuses to start instead, because the error may
+ * be transient and no peer could replace its data.
+ *
+ * Any other I/O error, or a bug, fails the start and leaves the files in place. The same happens in `replica/boot.ts`
+ * if the machines cannot restore an intact snapshot.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Applies the log's records one by one, and so defines what each of them means. The result is what the node has stored:
- * its identity, its view, its Paxos votes and its log. The entries themselves are collected only while the storage
- * opens. Afterwards only their positions are tracked, to write the first block of each new segment.
+ * Rebuilds a node's stored state by applying the log's records one by one. This file thus defines what each record
+ * means. The state is the node's identity, view, Paxos votes and log. Log entries are collected only while the storage
+ * opens. Afterwards only their positions are tracked, because each new segment begins with a summary of them.
  * @module
  */
 import { compareBallots } from "../protocol/ballot.ts";

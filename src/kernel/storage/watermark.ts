@@ -1,11 +1,11 @@
 /**
- * Reads and writes the *watermark* file, which records how much of the log was durable at the last acknowledgement. A
- * start uses it to detect lost data: a log file that was truncated, zeroed at its end or replaced by an older copy
- * looks intact from within.
+ * Reads and writes the *watermark* file, which records the log's durable length at the last acknowledgement. A starting
+ * node uses that length to detect lost data. The log alone cannot show that it was truncated, zeroed at its end, or
+ * replaced by an older copy.
  *
- * The file is overwritten in place after each sync of the log, and is not synced itself. So it is never ahead of the
- * durable log. It is exact after a process crash, and may lag after a power loss. If it is unreadable, the watermarks
- * in the log's blocks apply, which cover all but the last batch.
+ * The file is overwritten after each sync of the log, so it is never ahead of the durable log. The file itself is not
+ * synced. It is exact after a process crash, and may lag after a power loss. Each block of the log also records the
+ * durable length. If the file is unreadable, those lengths protect all but the last batch.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Queues clients' commands, and passes them to the replication logic no faster than the cluster commits them. If it
- * took a whole burst at once, the primary would miss its heartbeats and the backups their acknowledgements, so overload
- * would cause view changes. Keep-alives and reads do not wait here.
+ * Queues clients' commands, and passes them to the replication logic no faster than the cluster commits them. Without
+ * this queue, a burst would delay the primary's heartbeats and the backups' acknowledgements. Overload would then cause
+ * view changes. Keep-alives and reads do not wait here.
  * @module
  */
 import type { ClientMessage } from "../../protocol/client-messages.ts";

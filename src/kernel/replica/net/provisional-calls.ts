@@ -1,7 +1,7 @@
 /**
- * Notices when a connection's calls must be authorized again. A new machine version may have stricter access rules,
- * which do not apply while the upgrade to it is *on hold* (delayed to allow a rollback). This class remembers whether
- * the connection has made a call that only the old rules allow, so that the node can close it when the hold ends.
+ * Remembers whether a connection has made a call that a pending upgrade will forbid. A new machine version may have
+ * stricter access rules. The old rules apply while the upgrade is *on hold* (delayed to allow a rollback). When the
+ * hold ends, the node closes such a connection, so that its calls are authorized again.
  * @module
  */
 import type { Verdict } from "../../auth/verdict.ts";

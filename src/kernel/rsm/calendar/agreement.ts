@@ -1,7 +1,7 @@
 /**
- * Decides whether the cluster's date needs a correction, given readings of the nodes' wall clocks. The replicated state
- * stores the date, or *calendar*, as an offset from its own clock. The date moves only if a majority of the clocks
- * agree that it is wrong, so one bad clock cannot move it (docs/internals/replication.md#calendar-time).
+ * Decides from the nodes' wall clocks whether to correct the cluster's date, or *calendar*. The date is stored as an
+ * offset from the cluster's clock. A correction needs a majority of the wall clocks to agree, so one bad clock cannot
+ * move the date (docs/internals/replication.md#calendar-time).
  * @module
  */
 

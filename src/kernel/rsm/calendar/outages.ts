@@ -1,12 +1,12 @@
 /**
- * Estimates from the date how long the whole cluster was down, so that the TTLs of keys count that time
- * (docs/internals/replication.md#downtime). The cluster's own clock stops in an outage while the date advances, so the
- * offset between them grows. That growth is the *rise*. It counts only at the start of a view, because a later rise
- * would also shorten the TTLs of keys that were written after the outage.
+ * Estimates how long the whole cluster was down, so that the TTLs of keys count that time
+ * (docs/internals/replication.md#downtime). In an outage the cluster's clock stops, but the date advances. The *rise*
+ * is how much the date has gained on that clock. Only a rise at the start of a view counts. A later rise would also
+ * shorten the TTLs of keys written after the outage.
  *
- * Setting the date causes a rise too. So the caller caps the outage by the host's uptime, where it can. Otherwise, a
- * rise that only undoes an earlier step back (a *setback*) does not count. A setback thus hides at most twice its size
- * of downtime, once.
+ * Setting the date forward causes a rise too. So the caller uses the host's uptime to cap the outage, where it can.
+ * Otherwise this file allows for *setbacks*, which are earlier backward steps of the date. A rise that only undoes a
+ * setback is not an outage.
  * @module
  */
 import { AGREEMENT_MS, TOLERANCE_MS } from "./agreement.ts";
@@ -30,7 +30,8 @@ export function outageIn(riseMs: number): number {
 /**
  * Like `outageIn`, but a rise that undoes a setback is not an outage. The rest of the rise may have passed before the
  * setback was seen, and so before the newest keys were written; it therefore counts only if it exceeds the setback.
- * Never counting it would let a small setback hide an outage of any length.
+ * Never counting it would let a small setback hide an outage of any length. As it is, a setback hides downtime only
+ * once, and at most twice its own size.
  */
 export function outageDespite(setbacks: Setbacks, riseMs: number): number {
   const returnMs = returnIn(setbacks, riseMs);

@@ -1,6 +1,6 @@
 /**
- * Tracks how much of the log is durable. A completed write counts only for entries that have not been truncated since
- * it was issued, because other entries may have replaced them.
+ * Tracks how much of the log is durable. The log may be truncated while a write is in progress. That write then does
+ * not count for the truncated indexes, because they may have new entries.
  * @module
  */
 

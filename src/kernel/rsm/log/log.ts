@@ -1,7 +1,6 @@
 /**
- * Stores the log in memory: the entries after `base`, up to which a snapshot has replaced them. It also tracks the
- * *spans* of consecutive entries that one view appended. Two nodes exchange their spans to find where their logs
- * diverge.
+ * Stores the log's entries in memory. The log begins after `base`, and a snapshot covers everything earlier. The
+ * entries of one view form a *span*. Two nodes exchange their spans to find where their logs diverge.
  *
  * Invariant: indexes are consecutive and views never decrease, so two logs that share a viewstamp are equal up to it.
  * @module

@@ -1,7 +1,6 @@
 /**
  * Packs consecutive log entries into one byte array, to save memory. An executed entry is needed again only if another
- * node has to catch up. As objects it would take about 350 bytes beyond its encoding, and the garbage collector would
- * move it twice.
+ * node has to catch up. An unpacked entry takes about 350 extra bytes, and the garbage collector moves it twice.
  * @module
  */
 import { readEntry } from "../../protocol/codec/entry-codec.ts";

@@ -1,12 +1,11 @@
 /**
- * Lets the primary make a *learner*, a node that has been catching up, a member of the view
- * (docs/internals/view-change.md#admission). Every member must have every committed entry, so the order of the steps
- * matters:
+ * Admits a *learner* to the view (docs/internals/view-change.md#admission). A learner is a node that has been catching
+ * up. Every member must have every committed entry, so the primary takes these steps in order:
  *
- * 1. The primary stops appending.
- * 2. It sends `level` with the position of its last entry. The learner answers `leveled`, a durable promise to store
- *    the log up to there.
- * 3. The primary proposes the view that includes the learner.
+ * 1. It stops appending.
+ * 2. It sends the learner `level`, with the position of the last entry.
+ * 3. It waits for the answer `leveled`. This is the learner's durable promise to store the log up to that position.
+ * 4. It proposes a view that includes the learner.
  * @module
  */
 
@@ -21,8 +20,9 @@ import type { Progress } from "./progress.ts";
 type Dependencies = Uses<"log">;
 
 /**
- * During an admission, requests wait for the entries in flight to the learner, and a process that has just started is
- * slow. So the learner must first have been replicating for this many times its current lag, or for `suspectMs`.
+ * An admission blocks requests until the learner has handled the entries in flight. That can take long if its process
+ * has just started. So the learner must first replicate for this many times its current lag, or for `suspectMs` if that
+ * is shorter.
  */
 const WARM_UP_LAG_FACTOR = 10;
 

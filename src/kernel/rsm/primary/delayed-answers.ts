@@ -1,7 +1,7 @@
 /**
- * Delays the primary's answers to clients while some member runs different code for a machine, as in a rolling deploy.
- * An answer is sent once those members have the hash of the primary's results, so that a successor can tell whether its
- * state matches what clients were told. Answers keep their order.
+ * Delays the primary's answers to clients while some members run different code, as in a rolling deploy. An answer
+ * waits until those members have the hash of the primary's results. A successor can then check its state against what
+ * clients were told. Answers keep their order.
  * @module
  */
 import type { ServerMessage } from "../../protocol/client-messages.ts";

@@ -1,10 +1,10 @@
 /**
- * Protects clients during a rolling deploy in which a machine's handlers were edited
- * (docs/internals/machines.md#editing-in-place). Until the cluster switches to the new version, an updated node *stands
- * in*: it runs the old version with the new code, and so may compute different results from the old nodes.
+ * Protects clients during a rolling deploy of edited handlers (docs/internals/machines.md#editing-in-place). The
+ * cluster stays on a machine's old version until it switches. An updated node has only the edited handlers, so it
+ * executes those instead: it *stands in*. Its results may differ from those of the old nodes.
  *
- * The primary therefore delays each answer until every member with different code has the hash of the primary's
- * results. If such a member takes over, it can tell whether its state matches what clients were told.
+ * The primary therefore hashes its results. It delays each answer until every member with different code has the hash.
+ * If such a member takes over, it can check its state against what clients were told.
  * @module
  */
 import { standingIn } from "../../protocol/machine-versions.ts";

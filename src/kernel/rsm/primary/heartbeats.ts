@@ -1,6 +1,6 @@
 /**
- * Sends the primary's heartbeats. They tell the other nodes that the primary is alive, and carry its commit index, its
- * time, and the hash of its results, by which a follower checks that it has not diverged.
+ * Sends the primary's heartbeats, which tell the other nodes that it is alive. A heartbeat carries the primary's commit
+ * index, its time, and the hash of its results. A follower compares that hash with its own to detect divergence.
  * @module
  */
 import type { Heartbeat } from "../../protocol/messages.ts";

@@ -1,7 +1,7 @@
 /**
- * Lets a new primary answer clients' keep-alives before it has executed the log that it inherited, which can take long
- * (docs/internals/replication.md). Only `open` and `end` entries decide which sessions will be open afterwards, so this
- * class looks at those alone.
+ * Lets a new primary answer keep-alives while it is still executing its inherited log (docs/internals/replication.md).
+ * That execution can take long. This class predicts which sessions will be open at the end of the log. It needs only
+ * the `open` and `end` entries for that.
  * @module
  */
 import type { Viewstamp } from "../../protocol/view.ts";

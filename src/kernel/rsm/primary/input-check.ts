@@ -1,8 +1,8 @@
 /**
- * Stops the old code from silently dropping a new input field during a rolling deploy
- * (docs/internals/machines.md#editing-in-place). If the primary's schema ignores a field of a call, the field is either
- * new or unknown to every version. A client without the machine's definition cannot tell which. So the primary asks a
- * member that has the new code, and the client retries meanwhile.
+ * Stops old code from silently dropping a new input field during a rolling deploy
+ * (docs/internals/machines.md#editing-in-place). A call may have a field that the primary's schema ignores. The primary
+ * then asks an updated member whether the new code reads that field. The client retries meanwhile. The primary has to
+ * ask because a client without the machine's definition cannot say whether a field is new.
  * @module
  */
 import { calleeOf } from "../../protocol/calls.ts";

@@ -1,6 +1,6 @@
 /**
- * Stores what the parts of a primary share about the view that it leads: how far the view has got towards accepting
- * requests, and the progress of each follower.
+ * Stores the primary's state for one view: the view's phase, and the progress of each follower. All parts of the
+ * primary share this object.
  * @module
  */
 import type { PeerMessage } from "../../protocol/messages.ts";

@@ -2,8 +2,8 @@
  * Decides how long the primary postpones its next snapshot for a *learner*, a node that is catching up. A new snapshot
  * would restart the learner's transfer, or compact the entries that the learner needs next.
  *
- * With these bounds, a learner that receives 1.5 times as fast as the cluster writes is admitted, whatever the size of
- * the state. A slower learner keeps restarting its transfer, which `status` reports.
+ * The log may grow only so far meanwhile. The limit suffices for a state of any size, if the learner receives data 1.5
+ * times as fast as the cluster writes. A slower learner keeps restarting its transfer, and `status` reports that.
  * @module
  */
 

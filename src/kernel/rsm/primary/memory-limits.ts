@@ -1,7 +1,7 @@
 /**
- * Lets the primary refuse a command before it is appended, if it would take too much memory. There are three limits:
- * the quota on the replicated state, the bound on the replies that sessions retain, and a machine's limit per session.
- * Commands that declare `grows: false` skip the first two, so that deletes and releases work in a full cluster.
+ * Checks a command against three memory limits before the primary appends it. The first is the quota on the replicated
+ * state. The second bounds the replies that sessions retain. The third is a machine's limit per session. Commands with
+ * `grows: false` skip the first two, so that deletes and releases work in a full cluster.
  * @module
  */
 

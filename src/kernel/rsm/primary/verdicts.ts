@@ -1,7 +1,7 @@
 /**
- * Lets the primary judge whether each follower is healthy (docs/internals/view-change.md). A *verdict* is a reason why
- * it is not, such as `unreachable` or `slow`. Every write waits for every member, so a backup with a verdict is removed
- * from the view, and a learner with a verdict is not admitted, provided that enough members remain.
+ * Judges each follower's health on the primary (docs/internals/view-change.md). An unhealthy follower gets a *verdict*,
+ * such as `unreachable` or `slow`. Every write waits for every member, so a verdict removes a backup from the view, and
+ * keeps a learner out. The exception is a view that would have too few members.
  * @module
  */
 import { timeout } from "../../config/timeouts.ts";

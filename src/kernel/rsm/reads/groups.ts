@@ -1,7 +1,7 @@
 /**
- * Groups the subscribers of a live query that must get the same result, so that the primary executes the query once for
- * each group (docs/internals/machines.md#live-queries). It also caches each group's last result for a moment, for
- * subscribers that arrive just afterwards.
+ * Puts the subscribers of a live query into groups (docs/internals/machines.md#live-queries). All subscribers in a
+ * group get the same result, so the primary executes the query once per group. Each group's last result is cached for a
+ * moment, for new subscribers.
  * @module
  */
 import type { NamePattern } from "../../protocol/access.ts";

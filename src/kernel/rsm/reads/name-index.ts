@@ -1,5 +1,5 @@
 /**
- * Maps a name that a command has changed, such as a key, to the subscriptions that watch that name or a prefix of it.
+ * Finds the subscriptions that watch a given name, such as a key. A subscription may watch the whole name or a prefix.
  * The cost of a lookup does not grow with the number of other subscriptions.
  * @module
  */

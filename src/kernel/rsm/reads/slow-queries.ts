@@ -1,8 +1,8 @@
 /**
- * Stops a query that blocks the event loop from taking down one primary after another as its client retries it
- * (docs/internals/resources.md#slow-handlers). If a node executes a query for long and then loses its role, it gives
- * the query a *strike* and tells its peers. A second long execution, on any node, gets the query refused. One strike is
- * not proof, because a process can be paused in the middle of any query.
+ * Refuses queries that block the event loop for too long (docs/internals/resources.md#slow-handlers). Otherwise a
+ * client's retries could take down one primary after another. A query gets a *strike* if a node executes it for long
+ * and then loses its role. That node tells its peers. After a second long execution, on any node, the query is refused.
+ * One strike is not proof, because a process can be paused in the middle of any query.
  * @module
  */
 import { timeout } from "../../config/timeouts.ts";

@@ -1,7 +1,7 @@
 /**
- * Asks for a snapshot whenever commands to users' machines pause, provided that the state is small. A developer may
- * kill the process and edit a handler. Thanks to the snapshot, the new code replays no old commands, which might give
- * different results (docs/internals/machines.md#edits-and-replays).
+ * Asks for a snapshot of a small state whenever users' machines have had no command for a moment. A developer may kill
+ * the process and edit a handler. Without the snapshot, the new code would replay old commands and might get different
+ * results (docs/internals/machines.md#edits-and-replays).
  * @module
  */
 import type { Measured } from "../../protocol/machine-memory.ts";

@@ -1,7 +1,7 @@
 /**
- * Maintains *replicated time*, the clock that log entries carry and that machines see as `ctx.now`. It is not a wall
- * clock. Each primary advances it with its own monotonic clock, starting from the last time it heard from its
- * predecessor. So it advances in an idle cluster too, and is never faster than real time.
+ * Maintains *replicated time*, the cluster's clock. Log entries carry this time, and machines see it as `ctx.now`. It
+ * is not a wall clock. A new primary starts from the last time that its predecessor announced, and adds its own
+ * monotonic time. So the clock advances in an idle cluster too, and is never faster than real time.
  * @module
  */
 import type { UptimeReading } from "../../protocol/uptime.ts";

@@ -1,10 +1,10 @@
 /**
- * Tracks the last moment at which, as far as this node knows, the cluster could commit. The cluster's clock keeps
- * advancing while nothing can commit, but clients cannot renew their HTTP leases then. So the primary logs the length
- * of such a pause, and leases and idempotency keys do not count it.
+ * Tracks when the cluster was last able to commit, as far as this node knows. While nothing can commit, clients cannot
+ * renew their HTTP leases, but the cluster's clock keeps advancing. So the primary logs the length of such a pause. The
+ * TTLs of leases and idempotency keys exclude that time.
  *
- * A new primary infers the start of the pause from its last entry and the heartbeats that followed without a gap. If it
- * has missed some heartbeats, it overestimates the pause, and a lease lasts longer by at most its TTL.
+ * A new primary must estimate when the pause began. It takes the time of its last entry, and follows the later
+ * heartbeats up to their first gap. Missed heartbeats make the pause look longer. A lease then gains at most one TTL.
  * @module
  */
 import type { Heartbeat } from "../../protocol/messages.ts";

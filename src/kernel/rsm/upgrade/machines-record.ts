@@ -1,7 +1,7 @@
 /**
- * Stores two facts about machine upgrades on disk. The first is the versions that this node has promised to support, so
- * that an older build refuses to start on the data. The second is whether each upgrade succeeded, so that a replay
- * repeats that outcome.
+ * Stores two facts about machine upgrades on disk:
+ * - The versions that this node has promised to support. A build without them refuses to start on the data.
+ * - The outcome of each upgrade. A replay must repeat that outcome.
  * @module
  */
 import type { Config } from "../../config/config.ts";

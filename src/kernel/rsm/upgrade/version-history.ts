@@ -1,6 +1,6 @@
 /**
- * Tells which machine versions, and so which features of the protocol, are in effect at any index of the log. It also
- * answers for entries that are not executed yet.
+ * Tells which machine versions are in effect at any log index, even if that entry is not executed yet. The versions
+ * also determine which features of the protocol are on.
  * @module
  */
 import type { MachineVersion } from "../../protocol/machine.ts";

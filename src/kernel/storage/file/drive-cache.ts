@@ -1,6 +1,6 @@
 /**
- * Flushes the drive's cache after a sync, where the runtime does not. On macOS only `F_FULLFSYNC` does that. Node and
- * Deno call it in every sync, and Bun never does.
+ * Flushes the drive's cache after a sync, for Bun on macOS. A sync on macOS needs `F_FULLFSYNC` to flush the cache.
+ * Node and Deno make that call in every sync, but Bun never does.
  * @module
  */
 import process from "node:process";

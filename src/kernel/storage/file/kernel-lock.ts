@@ -1,10 +1,10 @@
 /**
- * Locks a data directory with the operating system's file lock. Such a lock stays held while its process is paused, and
- * is released when the process dies. An empty file is locked, because users' scripts may lock the directory itself
- * (docs/internals/storage.md).
+ * Locks a data directory with the operating system's file lock. This lock stays held while its process is paused, and
+ * is released when the process dies. The lock is taken on an empty file, because users' scripts may lock the directory
+ * itself (docs/internals/storage.md).
  *
- * A listening socket could not replace this lock: a refused connection may only mean that the listener is on another
- * host or VM. The code for macOS and BSD, and locks on NFS, are not tested.
+ * A listening socket could not serve as the lock. A refused connection does not prove the owner dead, because the owner
+ * may be on another host or VM. The code for macOS and BSD is not tested, and neither are locks on NFS.
  * @module
  */
 

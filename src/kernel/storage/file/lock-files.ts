@@ -1,6 +1,6 @@
 /**
- * Lists and reads the files that say which process owns a data directory. The owner regularly rewrites `lock-N`, and
- * writes `owner-N` once. If only `owner-N` exists, the lock file was deleted by mistake, and the lock was not released.
+ * Lists and reads the files that say which process owns a data directory. The owner writes `owner-N` once, and rewrites
+ * `lock-N` regularly. An `owner-N` alone does not mean that the lock was released: `lock-N` was deleted by mistake.
  * @module
  */
 import { lstatSync, readdirSync, readFileSync, statSync, unlinkSync } from "node:fs";

@@ -1,16 +1,18 @@
 /**
  * Makes sure that only one process uses a data directory (docs/internals/storage.md has the argument). A process first
- * takes the operating system's file lock, and then examines the lock files, which also work where that lock does not.
- * It takes over at once from an owner that it knows to be dead. If it cannot see the owner, as in another container, it
- * waits until the lock file is no longer renewed.
+ * takes the operating system's file lock. That lock does not work everywhere, so the process also examines the lock
+ * files. If their owner is known to be dead, it takes over at once. If the owner cannot be seen, as in another
+ * container, it waits until the owner stops renewing its lock file.
  *
- * Lock files have increasing numbers. To take over, a process creates a higher one and then checks that no other
- * process has done so. So two processes that find the same dead owner cannot both win.
+ * Lock files have increasing numbers. To take over, a process creates a file with a higher number. It then checks that
+ * no other process has done so. So two processes that find the same dead owner cannot both win.
  *
- * An owner may write after it has been replaced, if it pauses between the check of its lease and the write. So a
- * successor that cannot prove the old owner dead *seizes* the directory: it starts a new log segment, replaces the
- * watermark file, and removes the old owner's temporary files. One assumption remains: an owner that is deleting an
- * unfinished snapshot does not pause until two later owners have come and reused that file's name.
+ * An owner may pause between checking its lock and writing. The write may then land after a takeover. So a successor
+ * *seizes* the directory unless the old owner is proved dead. It starts a new log segment, replaces the watermark file,
+ * and removes the old owner's temporary files.
+ *
+ * One case is assumed not to happen. An owner pauses just before it deletes an unfinished snapshot. It resumes after
+ * two more takeovers, when a new file has the same name.
  * @module
  */
 

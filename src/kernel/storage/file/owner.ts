@@ -1,8 +1,8 @@
 /**
- * Identifies the process that holds a directory lock, also across containers and hosts that share the directory.
+ * Identifies the *owner* of a data directory: the process that holds its lock, perhaps in another container or host.
  *
- * A process id is not enough: in most containers the only process has id 1. So an owner also records its pid namespace.
- * Only its OS file lock or the renewals of its lock file show whether an owner in another namespace is alive.
+ * A process id is not enough, because most containers use id 1. So an owner also records its pid namespace. A process
+ * cannot see an owner in another namespace. It must then rely on the OS file lock, or on renewals of the lock file.
  * @module
  */
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";

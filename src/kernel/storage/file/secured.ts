@@ -1,5 +1,5 @@
 /**
- * Reads and writes the file `secured`, which records that a data directory's node had a secret. A later start without a
+ * Reads and writes the file `secured`, which records that the node was started with a secret. A later start without a
  * secret is then refused, so that a forgotten setting cannot open the node to everyone.
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * When the process runs as root, this makes the data directory's user the owner of each new file. Otherwise a node that
+ * Gives each new file to the user who owns the data directory, if this process runs as root. Otherwise a node that
  * later runs as that user could not open the files.
  * @module
  */
