@@ -1,8 +1,8 @@
 /**
- * Refuses to start a node that other hosts could reach without a secret, unless `allowAnonymous` is set.
+ * Refuses to start a node that has no secret and is reachable from other hosts, unless `allowAnonymous` is set.
  *
- * A data directory records that its node ran with a secret, so that a forgotten variable cannot open the node's port to
- * everyone. Restoring a backup restores this record too. A custom storage has no such record.
+ * A data directory also records that its node ran with a secret. A forgotten environment variable therefore cannot open
+ * the node to everyone. A backup includes this record, but a custom storage has none.
  * @module
  */
 import { invalidOption } from "../protocol/option-checks.ts";

@@ -1,7 +1,7 @@
 /**
- * Stops a client from using another user's session. A session belongs to the user (*subject*) that opened it, whose
- * client gets a ticket: an HMAC over the cluster, the session and the subject. Any node can check the ticket when the
- * client reconnects, so the cluster stores nothing.
+ * Stops a client from using another user's session. A session belongs to the user (*subject*) that opened it. That
+ * user's client gets a ticket: an HMAC over the cluster, the session and the subject. Any node can check the ticket
+ * when the client reconnects, so the cluster stores nothing.
  * @module
  */
 import { encodeValue } from "../protocol/codec/values.ts";

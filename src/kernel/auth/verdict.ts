@@ -1,10 +1,10 @@
 /**
- * Decides whether a caller may make a call, for both connections and HTTP requests.
+ * Decides whether a caller may make a call, over a connection or over HTTP.
  *
- * During an upgrade, a call must pass the access rules of every machine version that might execute it. A version that
- * is *on hold* (delayed to allow a rollback) cannot execute the call, so its rules do not count yet. When the hold
- * ends, the node closes the connections whose calls only the old rules allowed. It also waits for such HTTP requests to
- * finish before it agrees to upgrade.
+ * During an upgrade, a call must pass the access rules of every machine version that might execute it. A new version
+ * may be *on hold*, to leave time for a rollback. It executes nothing then, so its rules do not count yet. Some calls
+ * pass only for that reason. When the hold ends, the node closes their connections. If they came over HTTP, the node
+ * lets them finish before it agrees to upgrade.
  * @module
  */
 import type { CallAccess, VersionsOnHold } from "../protocol/access.ts";

@@ -1,7 +1,6 @@
 /**
- * Lets a service tell a client's `close` about a write that is not in the session's queue yet, because it waits for an
- * earlier call or needs several commands. `close` waits for such an *accepted* write, and its commands are still sent
- * while the client closes.
+ * Lets a service register a write that `close` must wait for. Such an *accepted* write may not be in the session's
+ * queue yet: it may wait for an earlier call, or need several commands. A closing client still sends its commands.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Provides abort signals that check the clock when they are read. `checks` describes the one exception. After the
- * process was suspended or blocked, the timer that should abort a signal has not fired yet. A plain signal would then
- * tell the program that it still holds something, such as a lock, that has expired.
+ * Provides abort signals that check the clock when they are read. A plain signal relies on a timer, which fires late if
+ * the process was suspended or blocked. Until then, that signal would tell the program that it still holds an expired
+ * lock.
  * @module
  */
 import { unlessThrown } from "../util/unless-thrown.ts";

@@ -1,6 +1,6 @@
 /**
- * Tags each method of a typed client with the machine and the command that it calls. A user can then pass the method
- * itself to another function, such as `job.call`, which sends that command as a part of its own log entry.
+ * Tags each method of a typed client with the machine and the command that it calls. A user can then name a command by
+ * passing its method. For example, `job.call` takes a method, and includes that command in its own log entry.
  * @module
  */
 import type { Signature } from "../machine/definitions/signature.ts";

@@ -1,8 +1,9 @@
 /**
  * Provides `pagedStore`, which shows the beginning of a long list in a UI, updates it live, and loads more on request.
- * Each page is its own live query. The pages in `value` have fixed bounds, so an insert pushes no entry out of a page.
- * Unless they reach the end of the list, a hidden *open* page, without an upper bound, follows and determines
- * `hasMore`. All pages show the same position of the log, so together they contain every entry exactly once.
+ *
+ * Each page is its own live query. The visible pages have fixed bounds, so an insert pushes no entry out of a page. If
+ * the list may go on, one hidden page follows them and determines `hasMore`. That page is *open*: it has no upper
+ * bound. All pages show the same position of the log, so no entry is missed or repeated.
  * @module
  */
 import { decodeValue, encodeValue } from "../protocol/codec/values.ts";

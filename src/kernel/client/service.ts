@@ -1,7 +1,8 @@
 /**
- * Defines `ClientService`, by which a built-in service tells a client about its machine's calls, such as which of them
- * depend on the session. The client itself knows no machine by name: the code that starts it passes one such object for
- * each service. The object applies to any machine of that name, whether or not the client has listed it.
+ * Defines `ClientService`, which describes the calls of a built-in service to a client. It says, for example, which
+ * calls depend on the session. The client itself knows no machine by name, so it is started with one description for
+ * each service. A description applies to any machine with the service's name, even one missing from the client's
+ * `machines`.
  * @module
  */
 

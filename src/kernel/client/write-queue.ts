@@ -1,12 +1,10 @@
 /**
- * Keeps a client's writes in the order in which the program made them. The session already orders single commands that
- * are sent at once. But a call may take several commands, as when it deletes a large prefix, and later calls must not
- * overtake it. They wait in this queue.
+ * Keeps a client's writes in the order in which the program made them. The session orders only the commands that it has
+ * been given. But one call may take several commands, for example to delete a large prefix. Later calls must not
+ * overtake it, so they wait in this queue.
  *
- * A call waits for the earlier calls that its `Order` names. It is *displaced* if it waits for a key, or behind a
- * displaced call. A running call is *brief* if it is on a prefix and may need only one command, and otherwise *long*.
- * While all running calls are brief, which lasts a round trip, a new call with keys also waits behind any displaced
- * call. A call leaves the queue once the session has its last command.
+ * Each call has an `Order`, which says which earlier calls it must wait for. A call leaves the queue once it has given
+ * its last command to the session.
  * @module
  */
 import { decodeCall, encodeCall } from "../protocol/calls.ts";
@@ -40,6 +38,7 @@ export interface QueuedCall<Result> {
   readonly send: (options: CommandOptions, turn: Turn) => Promise<Result>;
 }
 
+/** A `displaced` call waits for a key, or behind another displaced call. Any other waiting call is `inLane`. */
 type WaitState = "displaced" | "inLane";
 
 interface Place {
@@ -67,6 +66,7 @@ export class WriteQueue implements CallOrder {
   /** Oldest first. */
   readonly #waiting: Set<Waiting> = new Set();
   readonly #waitingNames: Names = new Names();
+  /** A call is `brief` if it is on a prefix and may need only one command. It then runs for one round trip. */
   readonly #running: Map<Place, "brief" | "long"> = new Map();
   readonly #runningNames: Map<Group | undefined, Names> = new Map();
   /** The positions of the waiting and running calls that have `keys` or a `prefix`. */
@@ -142,6 +142,9 @@ export class WriteQueue implements CallOrder {
     return asOneWrite(writes, options, (own) => this.#wait({ ...call, options: own }, state));
   }
 
+  /**
+   * Returns why a new call must wait. While all running calls are brief, a call with keys follows any displaced call.
+   */
   #stateOfNew(order: Order): WaitState | undefined {
     if (this.isEmpty) return undefined;
     // Only calls with keys wait here. Otherwise, alternating prefix calls and writes would take a round trip a pair.

@@ -1,7 +1,7 @@
 /**
- * Computes a digest of each machine's state from the chunks of a snapshot, so that `status --verify` can compare
- * replicas. Two builds may split the same state into chunks differently, so the digest ignores chunk boundaries, and
- * how items are grouped into top-level arrays.
+ * Computes a digest of each machine's state from a snapshot, so that `status --verify` can compare replicas. Two
+ * releases may split the same state differently. So the digest ignores the boundaries between chunks, and those between
+ * top-level arrays.
  * @module
  */
 import { encodeValue, STATE_DEPTH } from "../protocol/codec/values.ts";

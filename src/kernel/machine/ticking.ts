@@ -1,7 +1,7 @@
 /**
- * Tells the primary which of the machines that a command calls have a `tick` hook. If such a machine's deadline has
- * passed, the primary appends a tick first, so that no handler sees a time after a deadline that has not been handled.
- * Built-in machines need none of this, because each of their commands checks their deadlines.
+ * Tells the primary whether a command calls a machine that has a `tick` hook. If that machine's deadline has passed,
+ * the primary appends a tick before the command. So the handler finds the overdue work already done. Built-in machines
+ * do not need this, because their commands check the deadlines themselves.
  * @module
  */
 import { calleeOf } from "../protocol/calls.ts";

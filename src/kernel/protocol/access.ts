@@ -56,7 +56,10 @@ export interface CallAccess {
   readonly unknown?: { readonly machine: string; readonly kind: "command" | "query"; readonly name: string };
   /** Set if a function in the call's declaration failed; `needs` is then the admin right. Quotes no exception. */
   readonly mistake?: string;
-  /** Set if newer versions await an upgrade: the rights needed if the cluster stops at `version`. Oldest first. */
+  /**
+   * Set if this node has a newer version of a user's machine than the cluster runs. `needs` then covers all versions.
+   * Each item of `upTo` has the rights needed if the cluster goes no further than its `version`. Oldest first.
+   */
   readonly earlier?: {
     readonly machine: string;
     readonly upTo: readonly {

@@ -1,6 +1,6 @@
 /**
- * Defines the sentences of advice that several error messages share. Most warn an operator before giving up a data
- * directory, because a node cannot know whether it has the only copy of the data.
+ * Defines the advice that several error messages share. Most of it tells an operator what to check before discarding a
+ * data directory. A node cannot know whether it has the only copy of the data.
  * @module
  */
 

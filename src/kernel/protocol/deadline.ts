@@ -1,16 +1,16 @@
 /**
- * Defines a *deadline*, after which no primary appends a client's commands. The dashboard uses it, so that no change is
- * made after the page has given up on it. A change may be delayed in a proxy, a node or the primary's socket, so only
- * the primary can enforce the deadline.
+ * Defines a *deadline*, after which no primary appends a client's commands. The dashboard sets one, so that a change
+ * cannot happen after the page has given up on it. Only the primary can enforce this, because a change may be delayed
+ * anywhere on its way.
  *
- * The deadline is given on each node's own clocks, so no two clocks need to agree:
+ * The deadline has a *cutoff* for each node, on that node's own clocks. So no two clocks need to agree.
  *
- * - Each node's status has a reading of its clocks, and the page notes on its own monotonic clock when that arrived.
- * - For a change, the page adds to each reading the time since its arrival, plus the change's time limit. The reading
- *   was taken before it arrived, so the node's clock reaches this sum no later than the limit ends.
- * - The node that gets the change puts these sums into the hello of its client.
- * - The primary refuses a command of that connection with `BUSY` if either of its clocks has reached its sum, or if the
- *   deadline has no sum for its process.
+ * - Each node's status has a reading of its clocks. The page notes on a monotonic clock when the reading arrives.
+ * - The page computes each cutoff: the reading, plus the time since its arrival, plus the change's time limit. The
+ *   reading is older than its arrival, so a cutoff may be early but never late.
+ * - A node receives the change, and forwards it through a client. That client's hello carries the cutoffs.
+ * - The primary refuses that client's commands with `BUSY` once either of its clocks reaches its cutoff. It also
+ *   refuses them if its process has no cutoff.
  * @module
  */
 import type { NodeStatus } from "./client-messages.ts";

@@ -8,8 +8,8 @@ import type { Viewstamp } from "./view.ts";
  * What a log entry does.
  *
  * - `open`: opens a session whose id is this entry's viewstamp; the body is its TTL.
- * - `command`: a machine command of a session; the body is the client's bytes, after the caller's subject if it has one
- *   (`loggedCall`).
+ * - `command`: a machine command of a session; the body is the client's encoded call. If the caller has a subject (a
+ *   user's name), the body begins with that. `loggedCall` splits the two.
  * - `skip`: stands for a request that its client abandoned, so that later requests of the session can run.
  * - `end`: ends a session, because its client closed it or its TTL expired.
  * - `tick`: a machine's deadline is due, or another kind of `Tick`; `decodeTick` defines the bodies.

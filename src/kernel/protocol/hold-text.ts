@@ -1,7 +1,7 @@
 /**
- * Words the message that tells an operator about an *upgrade hold*: the time for which upgraded nodes wait before they
- * switch to new machine versions, so that a rollback stays possible. The node's log, `viewstamp status` and the
- * dashboard all show it.
+ * Builds the message that tells an operator about an *upgrade hold*. During a hold, upgraded nodes delay the switch to
+ * new machine versions, so that a rollback stays possible. The node's log, `viewstamp status` and the dashboard all
+ * show the message.
  * @module
  */
 import type { NodeStatus } from "./client-messages.ts";

@@ -1,6 +1,6 @@
 /**
- * Formats and filters the reports of what takes up the memory quota. Such a report may name job queues, and a queue's
- * name is its users' data. So each caller sees only the names that it has the right to read.
+ * Formats and filters the reports on what fills the memory quota. A report may name job queues, and those names can be
+ * private. So each caller sees only the names that it has the right to read.
  * @module
  */
 import { covers, EVERY_NAME, type ReadScope } from "./access.ts";

@@ -1,6 +1,7 @@
 /**
- * Extends the public `Storage` interface with optional records that only the file storage has. They let a restarted
- * node check its replay of the log (docs/internals/machines.md#edits-and-replays), and let clients' watches resume.
+ * Extends the public `Storage` interface with optional records that only the file storage has. A restarted node uses
+ * one to check its replay of the log (docs/internals/machines.md#edits-and-replays). Another lets clients resume their
+ * watches.
  * @module
  */
 import type { RecordedResult } from "./results.ts";

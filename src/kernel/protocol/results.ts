@@ -1,7 +1,7 @@
 /**
  * Defines the records with which replicas detect that they have diverged (docs/internals/machines.md). Every replica
- * hashes the results of the entries that it executes. A *served result* is that hash on the primary that answered the
- * clients, so the other replicas must match it.
+ * hashes the results of the entries that it executes. The primary's hash is called the *served result*, because the
+ * clients got its answers. The other replicas must match it.
  * @module
  */
 import type { Incarnation } from "./view.ts";

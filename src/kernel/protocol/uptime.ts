@@ -1,7 +1,7 @@
 /**
- * Computes how long a cluster was down from two readings of its host's uptime, one from before the outage and one from
- * after it (docs/internals/replication.md#downtime). The TTLs of keys count that time. Unlike the date, the uptime
- * cannot be set, so it proves that the time has passed.
+ * Computes how long a cluster was down, because the TTLs of keys count that time
+ * (docs/internals/replication.md#downtime). It compares the host's uptime before and after the outage. Unlike the date,
+ * the uptime cannot be set, so it proves that the time has passed.
  * @module
  */
 

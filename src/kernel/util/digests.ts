@@ -1,7 +1,7 @@
 /**
- * Computes short hashes of a table's keys and rows, by which replicas notice that their writes differ. The hashes
- * detect accidents, and are not cryptographic. Nodes store and compare them, so they may change only with a new feature
- * level, to which all nodes switch together.
+ * Computes short hashes of a table's keys and rows, so that replicas notice when their writes differ. The hashes detect
+ * accidents, and are not cryptographic. Nodes store and compare them, so all nodes must hash alike. Changing the
+ * algorithm therefore needs a new feature level.
  * @module
  */
 import { crc32 } from "./crc32.ts";

@@ -1,7 +1,7 @@
 /**
- * Handles sparse arrays, whose empty slots are called *holes*. Most native methods take time or memory for each slot,
- * and an array that a machine indexes by id may have millions. The cost of these functions depends only on the number
- * of items.
+ * Handles sparse arrays, whose empty slots are called *holes*. An array indexed by id may have millions, and most
+ * native methods take time or memory for each. These functions avoid that. Their cost grows with the number of items,
+ * apart from scans of up to `MAX_SCANNED_SLOTS` slots.
  * @module
  */
 
@@ -52,7 +52,10 @@ export function indexesIfHoles(value: unknown): number[] | undefined {
   return indexes.length < value.length ? indexes : undefined;
 }
 
-/** Appends holes up to `length`. `items` is the final item count. Assigning `length` could allocate 256 MiB. */
+/**
+ * Appends holes up to `length`. `items` is the final item count. Simply assigning `array.length` could allocate 256 MiB
+ * of slots. So it is assigned only for a short array, and only after `HASHED_LENGTH` has made that a hash table.
+ */
 export function lengthen(array: unknown[], length: number, items: number): unknown[] {
   if (length <= array.length) return array;
   if (length <= ALWAYS_ALLOCATED && isSparse(length, items)) {

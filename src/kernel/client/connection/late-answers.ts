@@ -1,7 +1,7 @@
 /**
- * Leaves a connection open for its unanswered queries after the client has moved on to another node. The old node may
- * only have been busy with a slow query. Its answer is still linearizable, even if it is no longer the primary, because
- * it confirmed its role after the query was made.
+ * Leaves a connection open for its unanswered queries after the client has moved to another node. The old node may only
+ * have been busy with a slow query. A late answer is still linearizable, even from a former primary. That node
+ * confirmed its role after the query was made.
  * @module
  */
 import type { Thrown } from "../../protocol/client-messages.ts";

@@ -1,10 +1,9 @@
 /**
- * Decides which cluster a client's list of addresses means, if they lead to different clusters. An address can outlive
- * its node and be reused by another cluster, whose state is unrelated. The cluster to which most of the addresses
- * belong wins.
+ * Chooses one cluster when a client's addresses lead to several. That can happen when an unrelated cluster reuses the
+ * address of a former node. The cluster with the most addresses wins.
  *
- * Usually the first node that answers has most of the addresses in its view, and no other node is asked. Otherwise, as
- * behind proxies, the client asks every address before it sends a call.
+ * Usually the first node to answer has most of the addresses in its view, which settles the choice. Behind proxies it
+ * may not. The client then asks every address before it sends a call.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

@@ -1,7 +1,7 @@
 /**
- * Makes sure that a client talks to only one cluster, although an address may have been reused by another. At first
- * that is the cluster to which most of the client's addresses belong. Once a cluster has served a request, the client
- * refuses the nodes of any other.
+ * Makes sure that a client talks to only one cluster, even if another cluster reuses an address. At first, the client
+ * chooses the cluster that has most of its addresses. Once a cluster has served a request, the client refuses the nodes
+ * of any other.
  * @module
  */
 import type { ClusterInfo } from "../../protocol/client-messages.ts";

@@ -1,7 +1,7 @@
 /**
- * Stops a client from changing its user (*subject*) when it renews its credential. The credential function may return
- * another user's credential at any time, as after a login in another tab, and waiting calls would then be made for the
- * wrong user. A node can notice that only within one connection, so the client must check.
+ * Stops a client from changing its user (*subject*) when it renews its credential. After a login in another tab, for
+ * example, the credential function may return another user's credential. Waiting calls would then be made for the wrong
+ * user. The client must check this itself, because a node cannot compare across connections.
  * @module
  */
 import { ViewstampError } from "../../protocol/errors.ts";

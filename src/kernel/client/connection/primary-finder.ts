@@ -1,7 +1,7 @@
 /**
- * Finds the primary and stays connected to it. The client talks over one current connection. While that does not lead
- * to a serving primary, probes ask other nodes, and the client moves to a node that is the primary or knows a newer
- * view. `Candidates` tracks the other connections, `nextDial` chooses the addresses, and `DialTimer` paces the dials.
+ * Finds the primary and stays connected to it. The client uses one connection at a time. If no primary serves it there,
+ * the client asks other nodes. It moves to a node that is the primary or knows a newer view. `Candidates` tracks the
+ * extra connections, `nextDial` chooses the addresses, and `DialTimer` paces the dials.
  * @module
  */
 import { FIND_THE_DATA } from "../../protocol/advice.ts";

@@ -1,7 +1,7 @@
 /**
- * Limits how many calls a client has in flight while another node relays its connection to the primary. A primary
- * delays large replies for a client that reads slowly, but a relay reads at full speed, and can only disconnect such a
- * client. So the client asks for no more reply bytes than a relay can queue.
+ * Limits a client's calls in flight while another node relays its connection to the primary. The primary normally
+ * delays large replies to a slow client. But a relay reads at full speed, and must disconnect the client if its queue
+ * overflows. So the client asks for no more reply bytes than a relay can queue.
  * @module
  */
 

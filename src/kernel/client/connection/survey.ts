@@ -1,7 +1,7 @@
 /**
- * Dials every address in a client's list, and asks each node which cluster it belongs to, so that the client can choose
- * the cluster that most of them lead to. This is needed only if the first node that answers does not list most of those
- * addresses as its cluster's own, as behind proxies.
+ * Asks the node at each of a client's addresses which cluster it belongs to. The client then chooses the cluster with
+ * the most addresses. Usually no survey is needed, because the first node to answer recognises most of the addresses.
+ * Behind proxies, it may not.
  * @module
  */
 import type { Environment, Timer } from "../../protocol/environment.ts";

@@ -1,7 +1,7 @@
 /**
- * Decides whether an unsent command may move to a new session when the client's session is lost. It may not if the
- * client held something that ends with the session, such as a lock, because the command could rely on that. `Holds`
- * tracks whether the client holds any such thing.
+ * Decides whether an unsent command may move to a new session after the old one is lost. Some things end with a
+ * session, such as locks. If the client held one, the command might rely on it, and so must not move. `Holds` tracks
+ * whether the client holds any such thing.
  * @module
  */
 import type { ClientService, SessionUse } from "../service.ts";

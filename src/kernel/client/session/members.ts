@@ -1,7 +1,7 @@
 /**
- * Defines the interfaces between a client's *stream* and its stores. A *store* is a live query for a UI, and the stream
- * updates all of a client's stores, its *members*, to the same log position together. A *guess* is an optimistic
- * command, whose patches the stores show until its real result arrives.
+ * Defines the interfaces between a client's stores and its stream. A *store* is a live query for a UI. The *stream*
+ * updates all stores together, to the same log position. It calls them its *members*. A *guess* is an optimistic
+ * command: the stores show its expected changes until the real result arrives.
  * @module
  */
 import type { Published, Thrown } from "../../protocol/client-messages.ts";

@@ -1,6 +1,6 @@
 /**
- * Manages a client's current session. It opens one on demand, and schedules its keep-alives. If those go unanswered, it
- * declares the session lost before the cluster can expire it and give what the session holds to another client.
+ * Manages a client's current session: opens it on demand, and schedules its keep-alives. If those go unanswered, the
+ * client declares the session lost. It does so before the cluster can expire the session and give its locks to others.
  * @module
  */
 

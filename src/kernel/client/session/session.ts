@@ -1,6 +1,6 @@
 /**
  * Tracks one session on the client's side (docs/internals/replication.md). It sends the `open` message and the
- * keep-alives, and computes from their answers until when the client may rely on the session.
+ * keep-alives. Their answers determine how long the client may rely on the session.
  * @module
  */
 import type { KeepAlive, Open } from "../../protocol/client-messages.ts";

@@ -1,7 +1,7 @@
 /**
- * Computes until when a client may rely on something with a TTL, such as its session (docs/internals/replication.md).
- * That moment always comes before the cluster lets the TTL expire, even if the clocks drift or the client's computer
- * was suspended.
+ * Computes how long a client may rely on something with a TTL, such as its session (docs/internals/replication.md). The
+ * client's trust always ends before the TTL expires in the cluster. This is true even if the clocks drift or the
+ * client's computer was suspended.
  * @module
  */
 import type { Environment } from "../../protocol/environment.ts";

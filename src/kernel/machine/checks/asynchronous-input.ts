@@ -1,7 +1,7 @@
 /**
- * Lets a node refuse a call whose input schema is asynchronous, before the call enters the log. Machines must be
- * synchronous, and some schema libraries treat a promise from a check as "valid". A client does a simpler test, because
- * its bundle must stay small.
+ * Detects an asynchronous input schema, so that a node can refuse the call before it enters the log. Machines must be
+ * synchronous. Also, some schema libraries count a check as passed if it returns a promise. Clients use a simpler test,
+ * to keep their bundles small.
  * @module
  */
 import { unlessThrown } from "../../util/unless-thrown.ts";

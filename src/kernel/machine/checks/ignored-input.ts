@@ -1,7 +1,7 @@
 /**
- * Finds the fields of a call's input that its schema ignores. This matters in a rolling deploy of an edited machine. A
- * new client removes the fields that its own schema ignores. So if an old node's schema ignores a field, that field is
- * new, and the node must not execute the call without it.
+ * Finds the input fields that a call's schema ignores. This matters in a rolling deploy, when new clients call old
+ * nodes. A new client sends only the fields that the new schema uses. So if the old schema ignores one of them, that
+ * field is new. The old node must not execute the call without it.
  * @module
  */
 import { encodeValue } from "../../protocol/codec/values.ts";

@@ -1,9 +1,9 @@
 /**
- * Catches a handler that changes a table's row in place and forgets to store it. A table returns copies of its rows, so
- * the change would be silently lost, and the command fails instead.
+ * Fails a command whose handler changes a table's row and forgets to store it. A table returns copies of its rows, so
+ * without this check the change would be silently lost.
  *
  * This older check sees only the rows that the handler used recently. It remains so that logs of feature level 6 replay
- * as they ran, and `RowWatch` replaces it at later levels.
+ * unchanged. `RowWatch` replaces it at later levels.
  * @module
  */
 import { encodeStored } from "../../protocol/codec/stored.ts";

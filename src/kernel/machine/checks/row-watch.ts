@@ -1,11 +1,10 @@
 /**
- * Catches a handler that changes a table's row in place and forgets to store it (docs/internals/machines.md#tables). A
- * table returns copies of its rows, so the change would be silently lost, and the command fails instead.
+ * Fails a command whose handler changes a table's row and forgets to store it (docs/internals/machines.md#tables). A
+ * table returns copies of its rows, so without this check the change would be silently lost.
  *
- * The first copies are retained, and compared when the handler returns. Doing that for a whole large table would
- * exhaust the heap, so later copies are proxies, which are retained only for a while after a write. The check misses
- * only a write that no proxy sees: to a byte array that the handler still has after its row was released, or by
- * reflection, as with `Map.prototype.set.call`.
+ * The check retains the first copies, and compares them with the stored bytes when the handler returns. Retaining a
+ * whole large table would exhaust the heap. So later copies are proxies, and each is retained only for a while after a
+ * write to it.
  * @module
  */
 
@@ -204,6 +203,10 @@ class StoredObjects {
   }
 }
 
+/**
+ * Misses only the writes that no proxy sees. One is a write by reflection, as with `Map.prototype.set.call`. The other
+ * is a write to a byte array whose row is no longer retained.
+ */
 export class RowWatch implements RowObserver {
   readonly #tables: Map<object, TableUse> = new Map();
   readonly #retained: Map<object, Copy> = new Map();

@@ -1,7 +1,7 @@
 /**
  * Lets one log entry change several built-in machines atomically, for example to write a key and release a lock
- * (docs/internals/lock-protocol.md#commits-across-machines). Each machine that takes part offers its *operations*,
- * which the service that executes the entry calls.
+ * (docs/internals/lock-protocol.md#commits-across-machines). Each of these machines offers *operations* on its state.
+ * One service executes the entry by calling them.
  * @module
  */
 

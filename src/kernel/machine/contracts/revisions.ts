@@ -1,8 +1,8 @@
 /**
  * Lets a built-in call change its behaviour without a new version of its machine
- * (docs/internals/machines.md#revisions-of-a-built-in-call). The higher version numbers are not free, because users'
- * machines that extend the built-in machine use them. So the call has several *revisions*, and the cluster's feature
- * level (its overall version) selects one.
+ * (docs/internals/machines.md#revisions-of-a-built-in-call). Users' machines may extend the built-in one, so the higher
+ * version numbers may be taken. Instead, the call has several *revisions*. The cluster's overall version, its
+ * *feature level*, selects one.
  * @module
  */
 import type { Parts, Revision } from "../definitions/parts.ts";

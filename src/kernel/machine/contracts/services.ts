@@ -1,6 +1,6 @@
 /**
- * Defines `Services`, the hooks with which the built-in services extend a node, beyond adding their machines. The
- * kernel calls them without knowing any service, and `NO_SERVICES` has the defaults.
+ * Defines `Services`: the hooks that the built-in services need in a node, besides their machines. The kernel calls the
+ * hooks without knowing any service. `NO_SERVICES` has the defaults.
  * @module
  */
 import type { CallAccess } from "../../protocol/access.ts";

@@ -1,6 +1,6 @@
 /**
- * Implements the option `allow` of a command or query, which says who may call it: for example only the server, or the
- * users that a function accepts. Such a function is checked just before the handler.
+ * Implements the option `allow`, which says who may call a command or query. It may name a group, such as `"server"`,
+ * or be a function that decides for each user. Such a function is called just before the handler.
  * @module
  */
 import { type Audience, EXCLUSION_TEXTS } from "../../protocol/allow.ts";

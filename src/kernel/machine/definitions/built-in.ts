@@ -1,7 +1,7 @@
 /**
- * Lets a user's machine reuse parts of a built-in one, as in `previous: kv` or `...kv.commands`, and pins those parts
- * to a fixed built-in version (docs/guides/state-machines.md). A new release may change the built-in machine. The
- * user's version number does not change with it, so that machine must behave and be stored as before.
+ * Lets a user's machine reuse parts of a built-in one, as in `previous: kv` or `...kv.commands`
+ * (docs/guides/state-machines.md). The reused parts are pinned to a fixed built-in version. Otherwise, a new release
+ * could change the behaviour or stored form of the user's machine without changing its version.
  * @module
  */
 

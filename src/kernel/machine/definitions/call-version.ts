@@ -1,7 +1,7 @@
 /**
- * Chooses the machine version that a client names in each call. A cluster refuses a call of a version that it does not
- * run yet. So the client names the oldest version in which the call is the same, and a new client works before the
- * cluster is upgraded.
+ * Chooses the machine version that a client names in each call. A cluster refuses a version that it does not run yet.
+ * So the client names the oldest version that has the same definition of the call. A new client can then work before
+ * the cluster is upgraded.
  * @module
  */
 

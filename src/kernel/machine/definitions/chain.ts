@@ -1,6 +1,6 @@
 /**
- * Lists all versions of a machine, by following `previous` from its newest definition. A definition with `since` counts
- * as several versions.
+ * Lists all versions of a machine, by following `previous` from its newest definition. One definition may cover several
+ * versions: those from its `since` to its `version`.
  * @module
  */
 import type { AnyMachine } from "./definition.ts";

@@ -32,7 +32,7 @@ import type {
 import { checkName } from "./names.ts";
 import { LINEAGE, spreadMistake, successorOf, withLineage } from "./spread.ts";
 
-/** Defines a command for users, whose input has a `Buffer`. */
+/** Defines a command that only users may call. The handler gets each `Buffer` of the input as a `Uint8Array`. */
 export function command<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed> & IfBuffersIn<Input>,
   handler: (
@@ -43,7 +43,7 @@ export function command<State, Input, Parsed, Output>(
   declaration: Omit<CommandDeclaration<NoInfer<Carried<Parsed>>>, "allow"> &
     ForUsers<NoInfer<State>, NoInfer<Carried<Parsed>>>,
 ): Command<State, Input, Output, Carried<Parsed>>;
-/** Defines a command for users, in whose handler `ctx.subject` is a string. */
+/** Defines a command that only users may call. In its handler, `ctx.subject` is always a string. */
 export function command<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
   handler: (
@@ -102,7 +102,7 @@ export function command(schema: Schema, handler: AnyHandler, declaration: object
   return definedCall("command", schema, handler, declaration);
 }
 
-/** Defines a query for users, whose input has a `Buffer`. */
+/** Defines a query that only users may call. The handler gets each `Buffer` of the input as a `Uint8Array`. */
 export function query<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed> & IfBuffersIn<Input>,
   handler: (
@@ -113,7 +113,7 @@ export function query<State, Input, Parsed, Output>(
   declaration: Omit<QueryDeclaration<NoInfer<Carried<Parsed>>>, "allow"> &
     ForUsers<NoInfer<State>, NoInfer<Carried<Parsed>>>,
 ): Query<State, Input, Output, Carried<Parsed>>;
-/** Defines a query for users, in whose handler `ctx.subject` is a string. */
+/** Defines a query that only users may call. In its handler, `ctx.subject` is always a string. */
 export function query<State, Input, Parsed, Output>(
   schema: Schema<Input, Parsed>,
   handler: (state: State, input: Parsed, ctx: QueryContext & VersionContext & UserContext) => Synchronous<Output>,

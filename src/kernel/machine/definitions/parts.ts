@@ -47,7 +47,8 @@ export interface MachineHooks {
    */
   readonly maxReplyBytes?: number;
   /**
-   * This node's memory quota. Here it limits only work done in advance, so it may differ between replicas.
+   * This node's memory quota. Here it is used only to measure states and to prepare upgrades. It never affects how an
+   * entry is executed, so it may differ between replicas.
    * @default none
    */
   readonly maxStateBytes?: number | undefined;

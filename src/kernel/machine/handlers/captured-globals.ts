@@ -1,11 +1,11 @@
 /**
- * Makes `Math.random` and `Date.now` deterministic in a handler even if a library, such as Lodash, captured them when
- * it loaded. Replacing the globals for the duration of a handler would miss such a reference. So these two are wrapped
- * permanently, in functions that give the real values outside a handler.
+ * Makes `Math.random` and `Date.now` deterministic in a handler, even when a library calls them. Lodash, for example,
+ * saves these functions when it loads, and would miss a temporary replacement. So both are wrapped permanently. Outside
+ * a handler, the wrappers give the real values.
  *
- * The wrapper of `Math.random` has its own random stream, so that a logger that draws numbers on one node does not
- * shift the handler's. A library that loaded before the wrapping still has the real function, and only the comparison
- * of replicas' results can reveal its calls.
+ * The `Math.random` wrapper has its own random stream. A logger that uses it on one node therefore cannot change the
+ * handler's numbers. A library that loaded before the wrapping still has the real functions. Only comparing the
+ * replicas' results can reveal its calls.
  * @module
  */
 import { runningHandler } from "./running-handler.ts";

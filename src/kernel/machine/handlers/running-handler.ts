@@ -1,7 +1,7 @@
 /**
- * Stores, in one global object, the rules and the observers of the handler that is running now. Tables and the wrapped
- * `Math.random` and `Date.now` look them up here, because a user's code calls those without a context. Handlers are
- * synchronous, so at most one runs at a time.
+ * Stores the rules and the observers of the running handler in one global object. Tables, `Math.random` and `Date.now`
+ * look them up here, because a user's code passes them no context. Handlers are synchronous, so at most one runs at a
+ * time.
  * @module
  */
 import type { Key, Packed } from "../tables/rows.ts";

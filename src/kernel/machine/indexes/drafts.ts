@@ -1,7 +1,7 @@
 /**
- * Builds the indexes of a machine's next version in the background, so that the upgrade to that version does not pause
- * the cluster (docs/internals/machines.md#indexes). These *drafts* only save time and are not replicated, so replicas
- * may differ in them.
+ * Builds the indexes of a machine's next version in the background, so that the upgrade does not pause the cluster
+ * (docs/internals/machines.md#indexes). These *drafts* only save time. They are not replicated, and may differ between
+ * replicas.
  * @module
  */
 import type { IndexCosts } from "../../protocol/costs.ts";

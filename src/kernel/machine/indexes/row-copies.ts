@@ -1,7 +1,7 @@
 /**
- * Gives each index function its own copy of a row, so that one which modifies its argument cannot affect another. A
- * table's indexes ask for the same row in turn, so the last rows are cached: copying one is several times as fast as
- * decoding it again.
+ * Gives each index function its own copy of a row, so that no function sees another's changes. All indexes of a table
+ * need the same row, one after another. So the latest rows are cached: copying a row is several times as fast as
+ * decoding it.
  * @module
  */
 import { type Packed, unpack } from "../tables/rows.ts";

@@ -1,7 +1,7 @@
 /**
- * Writes and reads the older snapshot format (feature level 6) for a state that refers to one object from several
- * places, or from within itself. The value codec knows only trees. So objects are numbered in the order of encoding,
- * and each repetition is written as `[number]`, a *link*.
+ * Writes and reads the older snapshot format (feature level 6) for a state with shared objects or cycles. The value
+ * codec knows only trees. So objects are numbered in the order of encoding. A repeated object is written as `[number]`,
+ * a *link*.
  * @module
  */
 import { badMessage } from "../../protocol/codec/bytes.ts";

@@ -1,11 +1,11 @@
 /**
- * Implements the *guard* of a `Map` or a `Set` in a machine's state: it records a handler's changes, so that a failed
- * command can be undone. A proxy cannot do this, because Lodash and `node:util` would take it for an empty object. So
- * the handler gets a real collection with overridden methods, the *facade*.
+ * Implements the *guard* of a `Map` or a `Set` in a machine's state. The guard records a handler's changes, so that a
+ * failed command can be undone. Lodash and `node:util` would take a proxy for an empty object. So the handler gets a
+ * *facade*: a real collection with overridden methods.
  *
  * Native code, such as Bun's deep comparison, bypasses those methods and reads the facade's own entries. From feature
- * level 7, these are a copy of the collection's, the *mirror*. At earlier levels, reading them throws, so that native
- * code does not find the facade empty.
+ * level 7, the facade therefore has a copy of all entries, the *mirror*. At earlier levels, such a read throws instead
+ * of finding the facade empty.
  * @module
  */
 import { isObject } from "./data.ts";

@@ -1,7 +1,6 @@
 /**
- * Implements a list of 32-bit numbers that takes little heap at any length, to record which indexes of an array a
- * handler has written. One command may need a short list for each array of the state, or one list with millions of
- * numbers.
+ * Implements a list of 32-bit numbers that takes little heap at any length. It records the array indexes that a handler
+ * has written. One command may need a short list for each array of the state, or one list of millions.
  * @module
  */
 

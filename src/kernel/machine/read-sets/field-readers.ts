@@ -1,7 +1,7 @@
 /**
- * Tracks which live queries have read which of a state's fields other than its tables, so that a write executes only
- * the affected queries again. A counter that every command raises then concerns only the queries that read it. The
- * fields are treated as one more table, whose keys are their names.
+ * Tracks which fields of a state each live query has read, apart from tables. A write then affects only the queries
+ * that read the changed field. This matters for a counter that every command raises. The fields are treated as one more
+ * table, with their names as keys.
  * @module
  */
 import { decodeStored, encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";

@@ -1,7 +1,7 @@
 /**
- * Tracks which live queries have read which keys and ranges of one table or index
- * (docs/internals/machines.md#live-queries). A write that overlaps a read marks the query as stale, and removes that
- * read. So however many writes come before the query is executed again, they cost no more than its reads.
+ * Tracks the keys and ranges that each live query has read in one table or index
+ * (docs/internals/machines.md#live-queries). A write that overlaps a recorded read marks the query as stale. It also
+ * removes that record, so further writes spend no time on it.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Warns when a machine's `deadline` hook returns a date, or no number at all. That hook counts in the cluster's own
- * clock (`ctx.now`), so such a deadline would never come, and `tick` would silently not be called. The check changes no
- * result.
+ * Warns when a machine's `deadline` hook returns a date or a non-number. The hook must return a time on the cluster's
+ * own clock (`ctx.now`). Any other deadline never comes, so `tick` would silently not be called. The warning does not
+ * affect execution.
  * @module
  */
 import type { DeadlineHook } from "./deadlines.ts";

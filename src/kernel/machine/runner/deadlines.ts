@@ -1,6 +1,7 @@
 /**
- * Calls a machine's hooks `deadline` and `calendarDeadline`, which say when its next `tick` is due. They are needed for
- * every command, so for a state with tables, a result is cached until something that the hook read is written.
+ * Calls a machine's hooks `deadline` and `calendarDeadline`, which say when its next `tick` is due. Every command needs
+ * their results, so these are cached if the state has tables. A write to anything that a hook has read invalidates its
+ * result.
  * @module
  */
 import type { EntryContext } from "../../protocol/machine.ts";

@@ -1,6 +1,6 @@
 /**
- * Undoes the changes of a handler that throws, in a machine that defines its own `snapshot`. The kernel does not
- * otherwise manage such a state, so this works only if the state consists of `VersionedMap`s and primitive values.
+ * Undoes a failed handler's changes in a machine that defines its own `snapshot`. The kernel cannot track arbitrary
+ * objects in such a state. So the undo works only if the state consists of `VersionedMap`s and primitive values.
  * @module
  */
 import { isBareMap, Recording } from "../../util/versioned-map.ts";

@@ -1,8 +1,7 @@
 /**
- * Supplies the fields that a new version has added to `init`, while its code still runs on the old version's state
- * during a rolling deploy. A handler *borrows* their initial values, so that it never computes with `undefined`. A
- * field is stored only if the handler changes it, or at the upgrade, so the state otherwise stays equal to that of the
- * old nodes.
+ * Supplies the fields that a new version has added to `init`. During a rolling deploy, the new code runs on the old
+ * state, which lacks them. A handler then *borrows* their initial values instead of reading `undefined`. A field is
+ * stored only when a handler changes it, or at the upgrade. Until then, the state stays equal to that of the old nodes.
  * @module
  */
 import { encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";

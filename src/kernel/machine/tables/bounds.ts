@@ -1,7 +1,7 @@
 /**
- * Refuses a scan whose bound or cursor has the wrong type for a table's keys, such as `["user", "2"]` for `["user",
- * 2]`. Values of different types have an order too, so the scan would otherwise silently return the wrong rows. Only
- * array keys need this, because `Rows` checks the type of the others.
+ * Refuses a scan whose bound or cursor has the wrong type for a table's keys. An example is `["user", "2"]` in place of
+ * `["user", 2]`. Values of different types can be compared, so such a scan would silently return the wrong rows. This
+ * file checks only array keys, and `Rows` checks the others.
  * @module
  */
 import { type Key, type KeyPart, shapeOf } from "./keys.ts";

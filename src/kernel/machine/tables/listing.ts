@@ -1,7 +1,7 @@
 /**
- * Answers the two queries with which the CLI and the dashboard browse the machines' tables: `tables` and `rows`. They
- * are addressed to the internal machine `~system`, and so need the admin right. They change nothing, so any node that
- * knows them answers, even during an upgrade.
+ * Answers the queries `tables` and `rows`, with which the CLI and the dashboard browse the machines' tables. Both
+ * belong to the internal machine `~system`, and so need the admin right. They change nothing, so a node can answer them
+ * without waiting for a cluster-wide upgrade.
  * @module
  */
 import * as v from "valibot";

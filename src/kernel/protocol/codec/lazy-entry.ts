@@ -1,7 +1,7 @@
 /**
- * Represents a log entry that was read from disk at a start, and decodes most of its fields only on access. There may
- * be hundreds of thousands, and each is needed only once, later. Fully decoded entries would make the garbage collector
- * pause the process while it moves them.
+ * Represents a log entry that a starting node has read from disk. Most fields are decoded only on access. A log may
+ * have hundreds of thousands of entries, each needed only once. If all were decoded at the start, the garbage collector
+ * would pause the process to move them.
  * @module
  */
 

@@ -1,7 +1,7 @@
 /**
- * Encodes and decodes the `tick` entry that puts a secret seed for the machines' random numbers into the log. The first
- * such entry is appended just before the upgrade that introduces seeds, so an older release may have to execute it. It
- * therefore looks like an entry which that release knows: a pause of zero length.
+ * Encodes and decodes the `tick` entry that carries a secret seed for the machines' random numbers. The first seed is
+ * appended just before the upgrade that introduces seeds. An older release may therefore have to execute the entry. To
+ * that release, it looks like a pause of zero length.
  * @module
  */
 import { decodeValue, encodeValue } from "./values.ts";
