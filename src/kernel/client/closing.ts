@@ -69,7 +69,7 @@ export class Closing {
   /** Disconnects a client that has no session to end. */
   hangUp(): void {
     const { link } = this.#setup.finder;
-    // A node that owes an answer may be hung, and nothing that was sent to it still matters.
+    // A node that owes an answer may be hung. No pending message matters now, so drop the link without waiting.
     if (link !== undefined && link.quietMs > 0) link.drop(CLOSED_REASON, true);
     this.#disconnect();
   }

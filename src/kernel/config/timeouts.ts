@@ -46,7 +46,7 @@ const TIMEOUTS = {
   renewalUptime: 4,
   /** An operator's change may have to wait for a shrink, and then for distant acceptors. */
   operatorChange: 4,
-  /** A node that a query has blocked reconnects and learns the views that it missed within this time. */
+  /** After a slow query ends, its node has this long to learn of a view change, which then counts against the query. */
   blameQuery: 10,
 
   // Deploying an edit

@@ -46,7 +46,7 @@ export class Holds {
     this.#interruptions++;
   }
 
-  /** Adds a test for holds that begin only with a reply. Polling suffices: no reply comes while commands are stuck. */
+  /** Adds a test that is polled. It suits only holds that begin with a reply, as none begins during an outage. */
   addSource(isHolding: () => boolean): void {
     this.#sources.push(isHolding);
   }

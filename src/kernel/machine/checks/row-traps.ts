@@ -61,7 +61,7 @@ export class RowTraps<Listener extends TrapListener> implements ProxyHandler<obj
   hasBytes = false;
   /** Whether the handler has put an object into the row, which then may change without a trap. */
   hasForeignParts = false;
-  /** Maps each nested object that the handler has read or assigned to what the handler gets for it. */
+  /** The object that the handler sees in place of each nested object that it has read or assigned. */
   #taken: Map<object, object> | undefined;
 
   constructor(decoded: object, listener: Listener) {

@@ -9,7 +9,7 @@ import type { StepContext } from "../definitions/definition.ts";
 
 /** All figures are upper estimates. The primary reads them after every entry, so they must take constant time. */
 export interface Account<State> {
-  /** False if a user's machine reuses this `snapshot` on a state that it built itself. That state is measured. */
+  /** False if the account does not apply, because a user's machine has built the state itself. It is then measured. */
   readonly covers?: (state: State) => boolean;
   /** The memory of the whole state, including its indexes and what `onTick` can free. */
   readonly bytes: (state: State) => number;

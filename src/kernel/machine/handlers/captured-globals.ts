@@ -3,9 +3,9 @@
  * saves these functions when it loads, and would miss a temporary replacement. So both are wrapped permanently. Outside
  * a handler, the wrappers give the real values.
  *
- * The `Math.random` wrapper has its own random stream. A logger that uses it on one node therefore cannot change the
- * handler's numbers. A library that loaded before the wrapping still has the real functions. Only comparing the
- * replicas' results can reveal its calls.
+ * A saved `Math.random` draws from another stream than the handler's own calls do. So a logger that calls it on only
+ * one node cannot change the handler's numbers. A library that loaded before the wrapping still has the real functions.
+ * Only comparing the replicas' results can reveal its calls.
  * @module
  */
 import { runningHandler } from "./running-handler.ts";

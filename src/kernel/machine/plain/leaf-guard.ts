@@ -16,7 +16,7 @@ const LONG_BYTES = 256;
 
 /** For a date, `base` is its time in milliseconds. */
 export class LeafGuard extends Guard<number | Uint8Array> {
-  /** The handler's copy. All transactions reuse a date. Bytes may be large, so their copy lasts one transaction. */
+  /** The handler's copy. All transactions share a date's copy. Bytes may be large, so theirs lasts one transaction. */
   #copy: Leaf | undefined;
 
   /** Nothing else may refer to the leaf. */

@@ -1,7 +1,7 @@
 /**
  * Computes a digest of a replica's whole state, so that `viewstamp status --verify` can compare the replicas. All
- * replicas must digest the state at the same log index. The request therefore names a session, whose `end` entry marks
- * that index. The digest is computed in slices while execution continues.
+ * replicas must digest the state at the same log index. So the CLI names a session and then ends it, and each replica
+ * starts its digest at that session's `end` entry. The digest is computed in slices while execution continues.
  * @module
  */
 import type { AskDigest, RefusalCode } from "../../protocol/client-messages.ts";
