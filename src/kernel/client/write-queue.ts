@@ -48,6 +48,11 @@ interface Place {
 
 interface Waiting extends Place {
   state: WaitState;
+  /**
+   * Set if the call has had to wait for one of its `keys`. It then counts as displaced until the session or its group
+   * has it. Otherwise the calls behind it would overtake it while it waits in a lane, or uploads a value.
+   */
+  readonly staysDisplaced: boolean;
   readonly bytes: number;
   /** See `Call.mayOutliveSession`. */
   readonly mayOutliveSession: (() => boolean) | undefined;
@@ -73,7 +78,10 @@ export class WriteQueue implements CallOrder {
   readonly #keyed: Set<number> = new Set();
   /** The calls that were started after a wait and have not settled. Calls that became long are removed. */
   readonly #inFlight: Set<Place> = new Set();
+  /** The running calls that stay displaced. */
+  readonly #runningDisplaced: Set<Place> = new Set();
   #position = 0;
+  /** How many waiting calls are displaced. */
   #displaced = 0;
   #long = 0;
   #waitingBytes = 0;
@@ -97,11 +105,11 @@ export class WriteQueue implements CallOrder {
   }
 
   hasWrites(since: number): boolean {
-    return this.#displaced > 0 || this.#hasKeyed(since, Infinity);
+    return this.#displaced + this.#runningDisplaced.size > 0 || this.#hasKeyed(since, Infinity);
   }
 
   written(): Promise<void> | undefined {
-    if (this.#displaced === 0) return undefined;
+    if (this.#displaced + this.#runningDisplaced.size === 0) return undefined;
     const send = async (_: unknown, turn: Turn): Promise<void> => turn.end();
     const call = { order: FOLLOWS_ALL, options: { timeoutMs: Infinity }, bytes: 0, isWrite: false, send };
     return this.#wait(call, "displaced");
@@ -154,13 +162,18 @@ export class WriteQueue implements CallOrder {
 
   /** Returns why a call must wait for a running call or a waiting call `ahead` of it, or else `undefined`. */
   #stateBehind(ahead: Names, isAnyDisplaced: boolean, { order, position }: Place): WaitState | undefined {
-    if (isAnyDisplaced && order.followsAll) return "displaced";
-    const others = [ahead];
-    for (const [group, names] of this.#runningNames)
-      if (group === undefined || group !== order.group) others.push(names);
+    if (order.followsAll && (isAnyDisplaced || this.#runningDisplaced.size > 0)) return "displaced";
+    const others = this.#rivalsOf(order, ahead);
     if (others.some((names) => names.sharesKey(order))) return "displaced";
     const waits = others.some((names) => names.sharesLane(order)) || this.#hasKeyed(order.since, position);
     return waits ? "inLane" : undefined;
+  }
+
+  #rivalsOf(order: Order, ahead: Names): Names[] {
+    const rivals = [ahead];
+    for (const [group, names] of this.#runningNames)
+      if (group === undefined || group !== order.group) rivals.push(names);
+    return rivals;
   }
 
   #hasKeyed(from: number | undefined, end: number): boolean {
@@ -180,8 +193,11 @@ export class WriteQueue implements CallOrder {
       const place = this.#placeOf(order);
       const endsAt = core.environment.now() + (options.timeoutMs ?? core.timeoutMs ?? Infinity);
       const inTrace = callTracing.tracer?.capture();
+      const staysDisplaced =
+        order.keys !== undefined && this.#rivalsOf(order, this.#waitingNames).some((names) => names.sharesKey(order));
       const start = (): void => {
         this.#inFlight.add(place);
+        if (staysDisplaced && order.group === undefined) this.#runningDisplaced.add(place);
         const left = { ...options, timeoutMs: msUntil(core, endsAt) };
         const landed = (): unknown => this.#inFlight.delete(place) && this.#drainSoon();
         void this.#start(place, call, left).then(resolve, reject).then(landed);
@@ -189,6 +205,7 @@ export class WriteQueue implements CallOrder {
       const waiting: Waiting = {
         ...place,
         state,
+        staysDisplaced,
         bytes,
         mayOutliveSession: options.session !== undefined ? undefined : isWrite ? core.holds?.whileNone() : () => true,
         start: inTrace === undefined ? start : () => inTrace(start),
@@ -216,6 +233,7 @@ export class WriteQueue implements CallOrder {
       if (this.#running.get(place) === "long") this.#long--;
       if (!this.#running.delete(place)) return;
       names.count(order, -1);
+      this.#runningDisplaced.delete(place);
       this.#keyed.delete(position);
       this.#drainSoon();
     };
@@ -237,8 +255,8 @@ export class WriteQueue implements CallOrder {
     const ahead = new Names();
     let isAnyDisplaced = false;
     for (const waiting of this.#waiting) {
-      const state = this.#stateBehind(ahead, isAnyDisplaced, waiting);
-      if (state === undefined) {
+      const reason = this.#stateBehind(ahead, isAnyDisplaced, waiting);
+      if (reason === undefined) {
         const { group } = waiting.order;
         for (const other of this.#runningNames.keys()) if (other !== group) other?.flush?.();
         // More calls may have queued behind a long call than `maxOutstanding` allows, so they start in batches.
@@ -248,6 +266,7 @@ export class WriteQueue implements CallOrder {
         if (this.#remove(waiting)) waiting.start();
         continue;
       }
+      const state: WaitState = waiting.staysDisplaced ? "displaced" : reason;
       this.#displaced += Number(state === "displaced") - Number(waiting.state === "displaced");
       waiting.state = state;
       if (this.#long === 0) return;

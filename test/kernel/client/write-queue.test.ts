@@ -60,6 +60,7 @@ interface Modelled {
   readonly abort: AbortController;
   state: "waiting" | "brief" | "long" | "over";
   turn?: Turn;
+  hasWaitedForKey?: boolean;
 }
 
 function sharesKey(a: Order, b: Order): boolean {
@@ -69,14 +70,21 @@ function sharesKey(a: Order, b: Order): boolean {
   return reaches(a, b) || reaches(b, a);
 }
 
+const earlierThan = (call: Modelled, calls: readonly Modelled[]) =>
+  calls.slice(0, calls.indexOf(call)).filter(({ state }) => state !== "over");
+const rivalsOf = ({ order }: Modelled, earlier: readonly Modelled[]) =>
+  earlier.filter((one) => one.state === "waiting" || !order.group || one.order.group !== order.group);
+
 /** Why a call has to wait, if it has to. */
 function reasonOf(call: Modelled, calls: readonly Modelled[]): "key" | "lane" | undefined {
   const { order } = call;
-  const earlier = calls.slice(0, calls.indexOf(call)).filter(({ state }) => state !== "over");
-  const rivals = earlier.filter((one) => one.state === "waiting" || !order.group || one.order.group !== order.group);
+  const earlier = earlierThan(call, calls);
+  const rivals = rivalsOf(call, earlier);
   if (rivals.some((one) => sharesKey(one.order, order))) return "key";
-  if (order.followsAll && earlier.some((one) => one.state === "waiting" && reasonOf(one, calls) === "key"))
-    return "key";
+  const isDisplaced = (one: Modelled) =>
+    one.state === "waiting" ? one.hasWaitedForKey || reasonOf(one, calls) === "key" : isUploading(one);
+  const isUploading = (one: Modelled) => one.state === "long" && one.hasWaitedForKey && !one.order.group;
+  if (order.followsAll && (earlier.some(isDisplaced) || calls.some(isUploading))) return "key";
   if (rivals.some((one) => one.order.lanes?.some((lane) => order.lanes?.includes(lane)))) return "lane";
   const isKeyed = ({ order: { keys, prefix } }: Modelled) => (keys ?? prefix) !== undefined;
   return earlier.some((one) => isKeyed(one) && one.position >= (order.since ?? Infinity)) ? "lane" : undefined;
@@ -109,6 +117,7 @@ test("generated calls wait for the calls that they name, and beside long calls f
         return new Promise(() => {});
       };
       calls.push(one);
+      one.hasWaitedForKey = order.keys && rivalsOf(one, earlierThan(one, calls)).some((r) => sharesKey(r.order, order));
       queue.run({ order, options: { signal: one.abort.signal }, bytes: 1, isWrite: true, send }).catch(() => {});
     };
     const inState = (...states: string[]) => calls.filter(({ state }) => states.includes(state));

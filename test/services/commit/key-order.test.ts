@@ -12,6 +12,8 @@ import { tally } from "../../harness/tally.ts";
 const KEYS = ["a", "a/1", "a/2", "a/b/1", "a/b/2", "b/1", "c"];
 const PREFIXES = ["a", "a/", "a/b/", "b/"];
 const LARGE = "x".repeat(140_000);
+/** Once its key is free, a commit may still have to upload a job, or to wait for another job's upload. */
+const LAST_WRITES = ["increment", "upload", "behind an upload"] as const;
 
 /** A commit that waits while its job's data travels. */
 const slowCommit = (app, request, options?) => app.commit({ ...request, jobs: [{ queue: "q", data: LARGE }] }, options);
@@ -185,7 +187,8 @@ async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<v
     machine: async () => (write) => [write(), add({ name: "a", by: 1 }).then(look)],
   };
   for (const [name, prepare] of Object.entries(endings)) {
-    const what = `seed ${seed}, ${obstacle}, ${name}`;
+    const last = random.pick(LAST_WRITES);
+    const what = `seed ${seed}, ${obstacle}, ${last}, ${name}`;
     const calls: Promise<unknown>[] = [];
     let model: number | undefined;
     const expect = (call, field: string, expected: unknown) =>
@@ -217,7 +220,11 @@ async function runBehind(seed: number, obstacle: "delete" | "commit"): Promise<v
         random.pick([put, increment, check])();
         random.pick([deleteAgain, abortedDelete, increment])();
       }
-      increment();
+      if (last === "increment") return increment();
+      model = 1;
+      const request = { writes: [{ key, value: "1" }] };
+      if (last === "upload") return void calls.push(slowCommit(app, request));
+      calls.push(app.jobs.add("r", LARGE), app.commit({ ...request, jobs: [{ queue: "r", data: 0 }] }));
     };
     if (obstacle === "delete") await fill(app, "p/");
     await app.kv.put({ key, value: "0" });
