@@ -15,9 +15,9 @@ const shopOf = (version, price, init = () => ({ orders: new Table() })) =>
 
 const from = shopOf(1, () => 10);
 
-function deployed(machine, prices = new Set()) {
+function deployed(machine, prices = new Set(), old = from) {
   return simulate({
-    ...{ machine, from, seeds: 2, nodes: 3, clients: 2, faults: ["kill"] },
+    ...{ machine, from: old, seeds: 2, nodes: 3, clients: 2, faults: ["kill"] },
     workload: ({ client, number, round }) => Object(client).order(`${number} ${round}`),
     check: ({ state, calls }) =>
       calls.every(
@@ -58,6 +58,26 @@ test("a renamed table fails the seed with its reason", async () => {
   );
   const report = await simulate({ machine: shopOf(3, () => 10), from: renamed, seeds: 1, workload: () => {} });
   assert.match(report.text, 'lacks the stored table "sales"');
+});
+
+const indexed = (version, orders, row: unknown = 10) =>
+  defineMachine({ ...shopOf(version, () => row), since: 1, indexes: { orders } });
+const byPrice = (price) => [price];
+
+test("an edit may add, change or remove an index", async () => {
+  for (const [before, after] of [
+    [{}, { byPrice }],
+    [{ byPrice }, { byPrice: (price) => [-price] }],
+    [{ byPrice }, {}],
+  ]) {
+    const report = await deployed(indexed(2, after), new Set(), indexed(1, before));
+    assert.ok(report.ok, report.text);
+  }
+});
+
+test("a new index that fails for an old row fails the seed", async () => {
+  const report = await deployed(indexed(2, { byCents: ({ cents }) => [cents] }, { cents: 1000 }));
+  assert.match(report.text, /"orders.byCents" .* fails for a stored row/);
 });
 
 test("from must be an older definition that the edited one can run", async () => {

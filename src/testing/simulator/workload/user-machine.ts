@@ -97,7 +97,7 @@ export class UserMachines {
   /** The machines for a new process of this node. `build` counts from 1. */
   instanceFor(node: NodeId, build: number): Instance {
     this.starts++;
-    const instance = this.#instance(this.#builds[build - 1]);
+    const instance = this.#instance(this.#builds[build - 1], true);
     this.#replicas.set(node, instance);
     return instance;
   }
@@ -330,9 +330,15 @@ export class UserMachines {
     return this.#builds.at(-1) ?? [];
   }
 
-  #instance(definitions: readonly AnyMachine[] = this.#reference): Instance {
-    const trace = ({ machine, where, error }: MachineFault): void =>
+  /**
+   * A replica rebuilds the indexes that an edit has added or changed. A reference copy restores only the snapshots of
+   * its own build, so there a rebuild shows that an index's function depends on more than the row.
+   */
+  #instance(definitions: readonly AnyMachine[] = this.#reference, isReplica: boolean = false): Instance {
+    const trace = ({ machine, where, error }: MachineFault): void => {
+      if (isReplica && where === "a rebuild") return;
       this.#report(0, `machine "${machine}" threw in ${where}: ${String(error)}`, error);
+    };
     const instance = this.run(beginning, () => new Instance(definitions, trace));
     this.#checkFresh(instance);
     return instance;
