@@ -152,7 +152,7 @@ export function whyNoView({
     };
   const text =
     nodes.length > 1 && nodes.every(({ status }) => status !== undefined)
-      ? "no view is known although all nodes are running; check that they all have the same --cluster"
+      ? "no view is known yet; all nodes are running, so if this lasts, check that they have the same --cluster"
       : "no view is known: a new cluster starts once all its nodes are running";
   return { text, isFailure: false };
 }
