@@ -13,13 +13,13 @@
  */
 
 import { webSocketDialer } from "../../transports/websocket/dialer.ts";
-import { connectTyped } from "../hosting/setup/typed-client.ts";
 import type { ClientMembers, MachineClient, MachinesClient } from "../kernel/client/connect.ts";
 import type { NamedMachine } from "../kernel/client/named-machine.ts";
 import type { ClientTuning, ClusterAddresses } from "../kernel/client/options.ts";
 import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import type { Transport } from "../kernel/protocol/transport.ts";
 import { CLIENT_SERVICES } from "../services/app/services.ts";
+import { connectTyped } from "./typed-client.ts";
 
 /** The options that every form of `connect` takes. */
 export interface ClusterConnection extends ClientTuning {

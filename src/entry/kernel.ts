@@ -24,12 +24,12 @@
  */
 
 import type { WithTransport } from "../hosting/setup/kernel-replica.ts";
-import { connectTyped } from "../hosting/setup/typed-client.ts";
 import type { ClientMembers, MachineClient, MachinesClient } from "../kernel/client/connect.ts";
 import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
 import { wrapKeptGlobals } from "../kernel/machine/handlers/captured-globals.ts";
 import { missingTransport } from "../kernel/protocol/option-checks.ts";
 import type { ClusterConnection, ConnectByNameOptions, ConnectManyOptions, ConnectOptions } from "./client.ts";
+import { connectTyped } from "./typed-client.ts";
 
 // As in mod.ts, `sideEffects` in package.json keeps the call in a bundle.
 wrapKeptGlobals();

@@ -8,13 +8,13 @@ import {
   connectByName,
   connectClient,
   type MachineClientOptions,
-} from "../../kernel/client/connect.ts";
-import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../../kernel/client/options.ts";
-import type { ClientService } from "../../kernel/client/service.ts";
-import type { AnyMachine } from "../../kernel/machine/definitions/definition.ts";
-import { refuseUnknown } from "../../kernel/protocol/option-checks.ts";
-import type { Transport } from "../../kernel/protocol/transport.ts";
-import { systemEnvironment, warn } from "../../kernel/time/environment.ts";
+} from "../kernel/client/connect.ts";
+import { type ClientTuning, type ClusterAddresses, TUNING_NAMES } from "../kernel/client/options.ts";
+import type { ClientService } from "../kernel/client/service.ts";
+import type { AnyMachine } from "../kernel/machine/definitions/definition.ts";
+import { refuseUnknown } from "../kernel/protocol/option-checks.ts";
+import type { Transport } from "../kernel/protocol/transport.ts";
+import { systemEnvironment, warn } from "../kernel/time/environment.ts";
 
 const optionNames: readonly string[] = ["cluster", "machine", "machines", "transport", ...TUNING_NAMES];
 
