@@ -46,6 +46,7 @@ test("HTTP and the CLI refuse a field that only the updated node knows, and igno
       assert.equal(JSON.parse(await send(name, '{"id": 7, "junk": 1}')), { id: 7 });
       const refusal = await send(name, '{"id": 7, "junk": 1, "note": "gift"}');
       assert.match(refusal, "this call needs version 2");
+      assert.not.match(refusal, "lowestVersion");
     }
 });
 

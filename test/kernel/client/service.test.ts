@@ -62,11 +62,13 @@ for (const isHolding of [true, false])
   });
 
 test("a service's machine gets no advice for authors", () => {
-  const failing = (text: string) => () =>
-    outcomeOf("call", encodeReply({ type: "failed", code: "WrongMachine", text }), true, undefined, [seats]);
-  const gap = (name: string) => `the cluster runs version 1 of machine "${name}", this call is of version 2: wait`;
-  assert.throws(failing(gap("seats")), /the cluster upgrades once every member/);
-  assert.throws(failing(gap("seats2")), /client\.lowestVersion/);
+  const failing = (name: string) => () => {
+    const text = `the cluster runs version 1 of machine "${name}", this call is of version 2: wait`;
+    const body = encodeReply({ type: "failed", code: "WrongMachine", text });
+    outcomeOf("call", body, true, undefined, [seats], { name, version: 2 });
+  };
+  assert.throws(failing("seats"), /the cluster upgrades once every member/);
+  assert.throws(failing("seats2"), /client\.lowestVersion/);
 });
 
 test("the definition decides the use of the session where the service does not", () => {

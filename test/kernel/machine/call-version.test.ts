@@ -120,12 +120,14 @@ test("a shared call is lowered only past a migrate that just returns its argumen
     assert.is(versionWith(`migrate: (s) => ${body}`), 2, body);
 });
 
-test("the refusal names lowestVersion, except for a built-in machine", () => {
+test("the refusal names lowestVersion only if a user's definition does not cover the running version", () => {
   const host = new Host([first, kv]);
-  const send = (machine) => () =>
-    outcomeOf("call", host.runBytes(encodeCall(machine, "a", 1, 9)), true, undefined, CLIENT_SERVICES);
-  throwsCode(send("m"), "WrongMachine", /needs version 9.*If version 1 may.*lowestVersion/);
-  throwsCode(send("kv"), "WrongMachine", /needs version 9.*what blocks it$/);
+  const send = (machine, called) => () =>
+    outcomeOf("call", host.runBytes(encodeCall(machine, "a", 1, 9)), true, undefined, CLIENT_SERVICES, called);
+  throwsCode(send("m", { name: "m", version: 9 }), "WrongMachine", /needs version 9.*If version 1 may.*lowestVersion/);
+  throwsCode(send("kv", { name: "kv", version: 9 }), "WrongMachine", /needs version 9.*what blocks it$/);
+  for (const called of [{ name: "m", version: 9, since: 1 }, { name: "~system", version: 9 }, undefined])
+    throwsCode(send("m", called), "WrongMachine", /needs version 9.*what blocks it$/);
 });
 
 test.run();

@@ -3,6 +3,7 @@
  * @module
  */
 
+import type { AnyMachine } from "../../machine/definitions/definition.ts";
 import { decodeReply } from "../../protocol/calls.ts";
 import type { Thrown } from "../../protocol/client-messages.ts";
 import { MachineError, ViewstampError } from "../../protocol/errors.ts";
@@ -10,6 +11,8 @@ import type { ClientService } from "../service.ts";
 
 const THREW = "the machine threw ";
 const THREW_SOMETHING = `${THREW}an error that is not a MachineError; each node logs the details`;
+
+type Called = Pick<AnyMachine, "name" | "version" | "since">;
 
 /** A pattern for the text of a failed call, and its replacement. */
 type Rewording = readonly [RegExp, string];
@@ -39,7 +42,7 @@ const REWORDINGS: readonly Rewording[] = [
   ],
 ];
 
-/** Only the author of a machine can take this advice. */
+/** Only the author of a machine can take this advice, and only if its definition does not cover the running version. */
 const FOR_USERS_MACHINE: Rewording = [
   /^(the cluster runs version (\d+) of machine "(?!~).*), this call is of version (\d+):.*/,
   "$1, but this call needs version $3; run `viewstamp status` to see what the upgrade waits for. " +
@@ -47,7 +50,8 @@ const FOR_USERS_MACHINE: Rewording = [
 ];
 
 /**
- * `thrown` is what the machine threw on the node that answered, if the node reported it.
+ * `thrown` is what the machine threw on the node that answered, if the node reported it. `called` is the
+ * caller's definition of the machine, if it has one.
  * @throws {MachineError | ViewstampError} if the reply is not a value
  */
 export function outcomeOf(
@@ -56,13 +60,14 @@ export function outcomeOf(
   isCommand: boolean,
   thrown: Thrown | undefined,
   services: readonly ClientService[] = [],
+  called?: Called,
 ): unknown {
   const reply = decodeReply(body);
   if (reply.type === "ok") return reply.value;
   if (reply.type === "refused") throw new MachineError(reply.code, reply.data);
   const hasFailed = reply.code === "MachineFailed";
   const cause = hasFailed && thrown !== undefined ? errorOf(thrown) : undefined;
-  const text = cause === undefined ? reworded(reply.text, services) : THREW + String(cause);
+  const text = cause === undefined ? reworded(reply.text, services, called) : THREW + String(cause);
   // Changes that a command made before it failed stay in the state.
   throw new ViewstampError(reply.code, `${what}: ${text}`, { cause, outcomeUnknown: isCommand && hasFailed });
 }
@@ -75,9 +80,11 @@ export function withoutThrown<Failure>(error: Failure): Failure | ViewstampError
   return at < 0 ? error : new ViewstampError(code, message.slice(0, at) + THREW_SOMETHING, { data, outcomeUnknown });
 }
 
-function reworded(text: string, services: readonly ClientService[]): string {
-  const isOfService = services.some(({ name }) => text.includes(`of machine "${name}"`));
-  const rules = isOfService ? REWORDINGS : [FOR_USERS_MACHINE, ...REWORDINGS];
+function reworded(text: string, services: readonly ClientService[], called: Called | undefined): string {
+  const isOf = ({ name }: { readonly name: string }): boolean => text.includes(`of machine "${name}"`);
+  const running = Number(FOR_USERS_MACHINE[0].exec(text)?.[2]);
+  const isAhead = called !== undefined && isOf(called) && running < (called.since ?? called.version);
+  const rules = isAhead && !services.some(isOf) ? [FOR_USERS_MACHINE] : REWORDINGS;
   const rule = rules.find(([pattern]) => pattern.test(text));
   return rule === undefined ? text : text.replace(rule[0], rule[1]);
 }
