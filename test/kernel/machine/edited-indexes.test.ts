@@ -77,6 +77,23 @@ for (const [name, [before, after = before]] of Object.entries(HEALTHY))
     assert.equal(tableDigests(restored.machine), tableDigests(host.machine));
   });
 
+test("a node that restores several snapshots of the old code builds the index each time, and logs each cause once", () => {
+  for (const before of [undefined, (row) => [row.n]]) {
+    const old = hostAt(box(before));
+    const updated = hostAt(box((row) => [-row.n]));
+    const failing = hostAt(box((row) => [row.missing.field]));
+    const keys = [];
+    const counts = [1, 2, 3].map((n) => {
+      old.value("box", "put", [n, { n }]);
+      keys.unshift(n);
+      assert.equal(updated.restore(snapshotOf(old)).ask("box", "keys"), keys);
+      return [updated.faults.length, failing.restore(snapshotOf(old)).faults.length];
+    });
+    assert.equal(counts, Array(3).fill([1, 3]));
+    assert.match(logOf(updated), /is rebuilt from 1 rows$/);
+  }
+});
+
 const original = ({ n, group }) => (n % 5 === 0 ? undefined : [group, n]);
 
 /** Each changes the results for the rows that it is applied to, or for some of them. */

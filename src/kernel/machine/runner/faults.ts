@@ -14,6 +14,8 @@ export class Faults {
   readonly #machine: string;
   /** How often each call's schema, `names` or `grows` has thrown. The definition bounds the size of this map. */
   readonly #declarations: Map<string, number> = new Map();
+  /** The causes that `reportOnce` has reported. The definition bounds the size of this set. */
+  readonly #reported: Set<string> = new Set();
   readonly #trace: MachineHooks["trace"];
 
   constructor(machine: string, trace: MachineHooks["trace"]) {
@@ -59,6 +61,12 @@ export class Faults {
     const count = (this.#declarations.get(where) ?? 0) + 1;
     this.#declarations.set(where, count);
     if (Number.isInteger(Math.log2(count))) this.report(where, undefined, error);
+  }
+
+  /** For what a restore finds. During a deploy, an updated node may restore many snapshots of the old code. */
+  reportOnce(where: string, text: string, cause: string = text): void {
+    if (!this.#reported.has(cause)) this.report(where, undefined, text);
+    this.#reported.add(cause);
   }
 
   report(where: string, viewstamp: Viewstamp | undefined, error: unknown): void {

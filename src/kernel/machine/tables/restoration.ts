@@ -18,7 +18,8 @@ import { type IndexSource, indexesIn, TableState } from "./table-state.ts";
 export interface Rebuilding {
   /** False below feature level 9, where indexes are hashed: building a missing one would make this replica differ. */
   readonly buildsMissing: boolean;
-  readonly log: (text: string) => void;
+  /** `cause` is the part of the text that does not depend on the rows. */
+  readonly log: (text: string, cause: string) => void;
 }
 
 interface RestoredIndex extends IndexDefinition {
@@ -86,7 +87,8 @@ export class TableRestoration {
       if (index.entries === undefined && !buildsMissing) continue;
       if (index.entries === undefined || !check.matches(index.entries)) {
         const why = index.entries === undefined ? "is not stored" : "differs from what its function gives";
-        log(`the index "${table}.${name}" ${why}, so it is rebuilt from ${rows.size} rows`);
+        const cause = `the index "${table}.${name}" ${why}`;
+        log(`${cause}, so it is rebuilt from ${rows.size} rows`, cause);
         const build = new IndexBuild(index, rows, undefined);
         index.entries = build.entries;
         while (!build.isComplete) yield void asIndexing(this.#parts, () => build.step());
@@ -94,9 +96,8 @@ export class TableRestoration {
       try {
         asIndexing(this.#parts, () => checkReadable({ ...index, entries: index.entries! }, rows));
       } catch (error) {
-        log(
-          `${(error as TypeError).message}. "${table}.${name}" is unreadable until each such row is deleted or replaced`,
-        );
+        const cause = `"${table}.${name}" is unreadable`;
+        log(`${(error as TypeError).message}. ${cause} until each such row is deleted or replaced`, cause);
       }
     }
   }
