@@ -208,6 +208,15 @@ reports("reports each gauge at its limit as a problem, and lists unauthenticated
 
 reports.run();
 
+reports("a missing machinesUrl is explained once, and only if it keeps a node in the main thread", () => {
+  const notes = (thread: string) =>
+    reportLines(reportOf([answer("a", { thread }), answer("b", { thread })]), plain).filter((line) =>
+      /pass machinesUrl/.test(line),
+    );
+  assert.is(notes("main thread: its machines were given without machinesUrl").length, 1);
+  assert.equal([notes("own thread"), notes("main thread: it shares the application's server")], [[], []]);
+});
+
 const facts = suite("events");
 
 facts("name the members and the reporting node by id", () => {

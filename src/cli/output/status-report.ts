@@ -41,9 +41,7 @@ export function reportLines(report: ClusterReport, style: Style): string[] {
     style.dim(header),
     ...rows,
     ...memory(report),
-    ...report.nodes.flatMap(({ id, status }) =>
-      status?.thread ? `${id}: inside an application, ${status.thread}` : [],
-    ),
+    ...threads(report),
     ...pauses(report, style),
     ...reasons(report),
     ...anonymous(report).map((line) => style.yellow(line)),
@@ -99,6 +97,19 @@ function thresholds(gauges: readonly Gauge[]): string[] {
     ...(fitting === undefined ? [] : [`about ${fitting} more jobs of the present average size fit`]),
     ...(gauge("room_is_short")?.value === 1 ? ["room is short, so jobs that have begun go first"] : []),
   ];
+}
+
+const IN_MAIN_THREAD: readonly string[] = [
+  "  That works, and risks no data. But slow application code then delays the node, and can cause a failover.",
+  "  To give the node its own thread, pass machinesUrl to open: the URL of a module that exports your machines.",
+];
+
+function threads({ nodes }: ClusterReport): string[] {
+  const lines = nodes.flatMap(({ id, status }) =>
+    status?.thread ? `${id}: inside an application, ${status.thread}` : [],
+  );
+  const last = lines.findLastIndex((line) => line.endsWith("without machinesUrl"));
+  return last < 0 ? lines : lines.toSpliced(last + 1, 0, ...IN_MAIN_THREAD);
 }
 
 function anonymous({ nodes }: ClusterReport): string[] {
