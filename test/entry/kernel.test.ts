@@ -275,7 +275,9 @@ test("a cluster moves to full nodes one at a time, can go back until the last, a
   const refusal = await until("c is refused", () => cluster.events.find(({ event }) => event === "tooOld"));
   assert.match(refusal.text, LACKS_SERVICES);
   assert.is((await late.status()).viewstamp.seqno, 0);
+  assert.is((await late.status()).trouble, refusal.text);
   await cluster.join("c", full, asServe);
+  assert.is((await cluster.nodes.c.status()).trouble, "");
   await cluster.expectEqualResults();
   await lock.release();
 });
