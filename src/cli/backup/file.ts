@@ -3,14 +3,15 @@
  * @module
  */
 
-import { stat } from "node:fs/promises";
-import { basename, dirname, resolve } from "node:path";
+import { readdir, rm, stat } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
 import { requiresCredential } from "../../hosting/host/guard.ts";
 import { type DownloadedState, downloadState } from "../../kernel/client/admin/backup.ts";
 import { ViewstampError } from "../../kernel/protocol/errors.ts";
-import { asStorageError, Corruption, OtherKind } from "../../kernel/storage/errors.ts";
+import { asStorageError, Corruption, codeIn, OtherKind } from "../../kernel/storage/errors.ts";
 import { fileDisk } from "../../kernel/storage/file/disk.ts";
 import { recordedGuard } from "../../kernel/storage/file/secured.ts";
+import { temporaryName } from "../../kernel/storage/names.ts";
 import { runAsync } from "../../kernel/storage/steps.ts";
 import { systemEnvironment } from "../../kernel/time/environment.ts";
 import type { Arguments } from "../arguments.ts";
@@ -42,12 +43,26 @@ export function runningState({ directory, ...source }: BackupSource): CopyState 
   };
 }
 
+export function taken(path: string): UsageError {
+  return new UsageError(`${path} already exists; choose another name`);
+}
+
+/** Removes the temporary files of other saves or exports to this file, whether they were killed or still run. */
+export async function discardLeftovers(file: string): Promise<void> {
+  const leftover = new RegExp(`^${RegExp.escape(basename(file))}-[0-9a-f]{16}${RegExp.escape(temporaryName(""))}$`);
+  // The caller needs no right to list the directory, or to remove another user's file.
+  for (const name of await readdir(dirname(file)).catch(() => []))
+    if (leftover.test(name)) await rm(join(dirname(file), name)).catch(() => {});
+}
+
 /** The file appears only once it is complete and durable. */
 export async function saveToFile(file: string, copy: CopyState, signal: AbortSignal): Promise<DownloadedState> {
   const savedAt = Date.now();
   const writer = new BackupWriter(fileDisk(dirname(resolve(file))), basename(file), systemEnvironment.randomId());
   const written = (part: Promise<void>): Promise<void> =>
-    part.catch((error: unknown) => {
+    part.catch(async (error: unknown) => {
+      // Another save has finished first, and removed this one's temporary file.
+      if (codeIn(error) === "ENOENT" && (await sizeOf(file)) !== undefined) throw taken(file);
       throw asStorageError(error, file);
     });
   let writing: Promise<void> = Promise.resolve();
@@ -60,6 +75,8 @@ export async function saveToFile(file: string, copy: CopyState, signal: AbortSig
     const copied = await copy(take, signal);
     const { at, clusterId, machines, isSecured } = copied;
     await written(writer.finish({ clusterId, at, savedAt, machines }, isSecured));
+    // Not earlier: each save of a timer could then end the one before it, and none would finish.
+    await discardLeftovers(file);
     return copied;
   } catch (error) {
     // Report the first error, not those of the clean-up. The last write must finish before the file is closed.

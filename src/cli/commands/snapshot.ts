@@ -21,6 +21,7 @@ import {
   saveToFile,
   saveToStream,
   sizeOf,
+  taken,
   verifyFile,
 } from "../backup/file.ts";
 import { isS3, s3Options, s3StoreOf } from "../backup/s3.ts";
@@ -147,7 +148,7 @@ async function sourceOf(args: Arguments, terminal: Terminal): Promise<CopyState>
 
 async function save(file: string, args: Arguments, terminal: Terminal): Promise<number> {
   if (isS3(file)) throw new UsageError("snapshot save writes a local file; for S3 use snapshot schedule, or --stdout");
-  if ((await sizeOf(file)) !== undefined) throw new UsageError(`${file} already exists; choose another name`);
+  if ((await sizeOf(file)) !== undefined) throw taken(file);
   if (file.endsWith("/") || file.endsWith(sep)) throw new UsageError(`${file} names a directory; give a file name`);
   await existingDirectory(dirname(file));
   const source = await sourceOf(args, terminal);

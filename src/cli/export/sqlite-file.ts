@@ -2,7 +2,7 @@
  * A new SQLite file, which has its name only once it is complete and durable.
  * @module
  */
-import { type FileHandle, lstat, open, readdir, rename, rm } from "node:fs/promises";
+import { type FileHandle, lstat, open, rename, rm } from "node:fs/promises";
 import { basename, dirname, join, resolve, sep } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { asStorageError, codeIn } from "../../kernel/storage/errors.ts";
@@ -11,6 +11,7 @@ import { temporaryName } from "../../kernel/storage/names.ts";
 import { checkFreeSpace, SYNC_EVERY_BYTES } from "../../kernel/storage/snapshot-writer.ts";
 import { runAsync } from "../../kernel/storage/steps.ts";
 import { systemEnvironment } from "../../kernel/time/environment.ts";
+import { discardLeftovers, taken } from "../backup/file.ts";
 import { existingDirectory } from "../commands/log.ts";
 import { UsageError } from "../exit-codes.ts";
 import { syncBackupDirectory } from "../offline/backup.ts";
@@ -25,18 +26,6 @@ export async function checkUnused(file: string): Promise<void> {
   // SQLite would apply the journal of an earlier database to the new one.
   for (const path of [file, `${file}-journal`, `${file}-wal`])
     if (await lstat(path).catch(() => undefined)) throw taken(path);
-}
-
-function taken(path: string): UsageError {
-  return new UsageError(`${path} already exists; choose another name`);
-}
-
-/** Removes the temporary files of killed exports to this file. Of two that run at once, only one could succeed. */
-async function discardLeftovers(file: string): Promise<void> {
-  const leftover = new RegExp(`^${RegExp.escape(basename(file))}-[0-9a-f]{16}${RegExp.escape(temporaryName(""))}$`);
-  // The export needs no right to list the directory, or to remove another user's file.
-  for (const name of await readdir(dirname(file)).catch(() => []))
-    if (leftover.test(name)) await rm(join(dirname(file), name)).catch(() => {});
 }
 
 /** `fill` calls `pause` between short pieces of work. That rejects once the signal is aborted or the disk is nearly full. */
@@ -76,6 +65,7 @@ export async function writeDatabase<Result>(
     return result;
   };
   try {
+    // Of two exports that run at once, only one could succeed.
     await discardLeftovers(file);
     const result = await write();
     signal.throwIfAborted();
