@@ -34,7 +34,10 @@ export interface NodeStorage extends Storage {
   open(done: Parameters<Storage["open"]>[0], failed?: (error: Error) => void, isAlone?: boolean): void;
   /** Must succeed before `recordProgress` has any effect. An error affects no other call. */
   beginProgress?(done: Done): void;
-  /** Hands the record to the operating system before any later answer is sent. An error affects no other call. */
+  /**
+   * Tries to hand the record to the operating system before any later answer is sent. An error affects no other call:
+   * answers are still sent, and the next start may find an older record, or none.
+   */
   recordProgress?(progress: NodeProgress, done: Done): void;
   /** Stores the watchers' history beside the newest snapshot, if that is the one at `at`. It may be lost. */
   keepHistory?(at: Viewstamp, history: Uint8Array | undefined): void;
