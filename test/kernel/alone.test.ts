@@ -37,7 +37,7 @@ function levelOf({ at, chunks }) {
 const statusesOf = (replicas) => Promise.all(replicas.map((replica) => replica.status()));
 
 test("the bundle has only the kernel, its setup, the memory transport and three libraries", () => {
-  const isKernel = /^src\/(kernel\/|hosting\/setup\/|entry\/kernel\.ts)/;
+  const isKernel = /^src\/(kernel\/|hosting\/setup\/|entry\/(kernel|typed-client)\.ts)/;
   const others = Object.keys(metafile.inputs).filter((path) => !isKernel.test(path));
   const named = others.map((path) => /node_modules\/([^/]+)/.exec(path)?.[1] ?? path);
   const transport = ["transports/builtin.ts", "transports/memory.ts"];
