@@ -111,7 +111,8 @@ export class UserReplica {
       result,
       state: decodeReply(this.#query(entry, "dump")),
       writes,
-      tableDigests: tableDigests(this.#machine),
+      // 0.16.0 has a method for this.
+      tableDigests: this.#machine.tableDigests?.() ?? tableDigests(this.#machine),
       stateDigest: this.#machine.stateDigest(),
       snapshot: this.snapshot(),
     };

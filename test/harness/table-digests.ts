@@ -3,8 +3,7 @@ import { tableNames } from "../../src/kernel/machine/tables/table-state.ts";
 
 /** The digest of each table of the running machines, followed by those of its indexes. A recorded log pins this form. */
 export function tableDigests(machine): unknown[] {
-  // A log is recorded with the last release, and 0.16.0 has `userMachines`.
-  return (machine.userMachines ?? machine.build.users).flatMap((name: string) => {
+  return machine.build.users.flatMap((name: string) => {
     const state = machine.stateOf(name);
     return tableNames(state).flatMap((field) => [
       [`${name}.${field}`, rowsOf(state[field]).digest],
