@@ -13,7 +13,7 @@ const TOOLS = [
   "@opentelemetry/api@1",
   "socket.io-adapter@2",
   "@vercel/nft@1",
-  "next@15",
+  "next@16",
   "react@19",
   "react-dom@19",
   "esbuild@0.28",
@@ -21,7 +21,7 @@ const TOOLS = [
   "vitest@5",
   "vite@8",
   "typescript@5",
-  "miniflare@3",
+  "miniflare@5",
   "@edge-runtime/vm@5",
 ];
 /** Longer than 48 bytes, from where `ws` would mask a frame with `bufferutil`. */
@@ -182,8 +182,9 @@ test("workerd with a 2025-01-01 date, and Vercel's edge runtime, load the client
   const head = 'import { connectLocks } from "viewstamp/locks";';
   project.write({
     "worker.js": `${head} export default { fetch: async () => new Response(await ${takeLock()}) };`,
-    "workerd.mjs": `import { Miniflare } from "miniflare";
-      const worker = new Miniflare({ modules: true, scriptPath: "worker.out.js", compatibilityDate: "2025-01-01", cf: false });
+    "workerd.mjs": `import { convertV4MiniflareOptions, Miniflare } from "miniflare";
+      const options = { modules: true, scriptPath: "worker.out.js", compatibilityDate: "2025-01-01", cf: false };
+      const worker = new Miniflare(convertV4MiniflareOptions(options));
       for (let request = 0; request < 2; request++) console.log(await (await worker.dispatchFetch("http://localhost/")).text());
       await worker.dispose();`,
     "edge.js": `${head} globalThis.run = () => ${takeLock()};`,
@@ -198,7 +199,7 @@ test("workerd with a 2025-01-01 date, and Vercel's edge runtime, load the client
   assert.match(project.node("edge.mjs"), /^granted$/m);
 });
 
-test("a Next.js 15 production build takes a lock in a Node route and in an edge route", async () => {
+test("a Next.js production build takes a lock in a Node route and in an edge route", async () => {
   const route = `import { connectLocks } from "viewstamp/locks";
     export const dynamic = "force-dynamic";
     export const GET = async () => new Response(await ${takeLock()});`;
