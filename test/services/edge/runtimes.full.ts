@@ -77,12 +77,13 @@ test.after.each(cleanUp);
 test("a Worker with one module-level client gets its lock in every request", async () => {
   const project = new Project();
   project.write({ "package.json": { private: true } });
-  project.install("miniflare@3");
-  const { Miniflare } = createRequire(join(project.folder, "package.json"))("miniflare");
+  project.install("miniflare@5");
+  const { Miniflare, convertV4MiniflareOptions } = createRequire(join(project.folder, "package.json"))("miniflare");
   const cluster = await Cluster.ready(["a", "b", "c"], { secret });
   const { code } = await bundle(`${program([...cluster.urls, await hangingAddress()])}
     export default { fetch: async (request) => Response.json(await actions[request.headers.get("action")]()) };`);
-  const worker = new Miniflare({ modules: true, script: code, compatibilityDate: "2025-01-01", cf: false });
+  const options = { modules: true, script: code, compatibilityDate: "2025-01-01", cf: false };
+  const worker = new Miniflare(convertV4MiniflareOptions(options));
   afterwards(() => worker.dispose());
   await exercise(cluster, async (action) => {
     const response = await worker.dispatchFetch("http://localhost/", { headers: { action } });
