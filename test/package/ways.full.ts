@@ -44,7 +44,7 @@ async function sh(line: string, cwd: string, more = {}): Promise<string> {
 
 function installTools(): void {
   home.write({ "tools/package.json": { private: true } });
-  home.install("--prefix=tools", "pnpm@12", "@yarnpkg/cli-dist@4", "@vercel/ncc@0.45", "miniflare@3");
+  home.install("--prefix=tools", "pnpm@12", "@yarnpkg/cli-dist@4", "@vercel/ncc@0.45", "miniflare@5");
   mkdirSync(at("bin"));
   for (const name of ["node", "bun", "deno"] as const) symlinkSync(getRuntime(name).command[0], at("bin", name));
   symlinkSync(join(root, "node_modules/typescript-7/bin/tsc"), at("bin/tsc"));
@@ -142,10 +142,10 @@ function programs(): Record<string, string | object> {
 }
 
 async function answerOfWorker(file: string): Promise<string> {
-  const { Miniflare } = createRequire(at("tools/package.json"))("miniflare");
+  const { Miniflare, convertV4MiniflareOptions } = createRequire(at("tools/package.json"))("miniflare");
   // Given a `script`, Miniflare refuses the computed `import()` in a bundle of the sources. workerd accepts it.
   const modules = [{ type: "ESModule", path: "worker.js", contents: readFileSync(file, "utf8") }];
-  const worker = new Miniflare({ modules, compatibilityDate: "2025-01-01", cf: false });
+  const worker = new Miniflare(convertV4MiniflareOptions({ modules, compatibilityDate: "2025-01-01", cf: false }));
   try {
     return await (await worker.dispatchFetch("http://localhost/")).text();
   } finally {
