@@ -1,6 +1,7 @@
 // A backlog that 0.6.0 has accepted needs hardly more memory during the hold, or in the switch, than one of today.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
+import { JOBS_FLOOR } from "../../src/services/jobs/machine/levels.ts";
 import { loadArchive, unpack } from "../compat/archive.ts";
 import { recordingOf } from "../compat/upgrades.ts";
 import { LINUX, needing } from "../harness/needs.ts";
@@ -18,8 +19,10 @@ needing(test, LINUX)("neither the hold nor the switch copies a full backlog", as
   await apps.programs.a.ask("fill", { queue: "mail", bytes: 20_000, delayMs: 0, count });
   const peakOf = async (isHeld: boolean) => {
     await apps.start(built);
-    const isNewest = ({ version, able }) => version === able.at(-1);
-    await until("the versions", async () => (await apps.statuses())[0]?.machines.every(isNewest) === !isHeld);
+    // Old data switches to the floor at once, and the floor may be the newest version.
+    const isReached = ({ name, version, able }) =>
+      version === (isHeld && name === "viewstampJobs" ? JOBS_FLOOR : able.at(-1));
+    await until("the versions", async () => (await apps.statuses())[0]?.machines.every(isReached));
     // This reads the whole state in slices, so other sliced work gets as far meanwhile.
     await runCli(built, "status", "--verify", "--timeout-ms", `${HANG_MS}`, "--cluster", apps.cluster);
     const peak = apps.peakMiB();
