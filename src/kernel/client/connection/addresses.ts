@@ -140,7 +140,7 @@ export class Addresses {
     return others.every(({ rejection }) => rejection?.code === "WrongCluster") ? others.map(({ url }) => url) : [];
   }
 
-  /** Nodes may restart with other settings, so the client gives up again only after each node has refused anew. */
+  /** Nodes may restart with other settings, so the client next gives up only after each node has refused again. */
   forgetRejections(): void {
     for (const known of this.#known.values()) known.rejection = undefined;
   }

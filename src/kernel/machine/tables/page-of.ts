@@ -17,7 +17,7 @@ type Cursor = readonly [position: unknown, isReversed: boolean];
 /**
  * Gives one page of a list, which a client reads with `pagedStore`. `page` is that field of the query's input, and its
  * schema accepts anything. `scan` passes `range` as the options of `by`, `prefix` or `between`, and may `map` and
- * `filter` the entries. Each page runs it anew, so it must not `take`, `drop` or count them.
+ * `filter` the entries. Each page runs it again, so it must not `take`, `drop` or count them.
  *
  * A caller without a store passes `page: { size }`, and then `{ size, after }` with the `next` of each result. That
  * cursor shows the last entry's key and indexed values.

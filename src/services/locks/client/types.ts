@@ -42,7 +42,7 @@ export interface LockOptions {
    * Releases the lock after this many milliseconds. The holder is told first, by a `LockLost` error whose `data.reason`
    * is `maxHoldMs`. With `lockDelayMs`, the release then waits for that delay, unless the callback returns or the
    * holder calls `release` first. The client enforces the limit with its monotonic clock. If the client is paused or
-   * dead, the lock ends with its session, and the delay begins anew. So others wait at most `maxHoldMs` plus
+   * dead, the lock ends with its session, and the delay restarts. So others wait at most `maxHoldMs` plus
    * `lockDelayMs` for a running client, and the session TTL plus `lockDelayMs` longer for one that dies. Default: no
    * limit.
    */
