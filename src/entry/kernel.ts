@@ -58,7 +58,9 @@ export function connect<const Of extends readonly AnyMachine[]>(
   options: ConnectManyOptions<Of> & WithTransport,
 ): Promise<MachinesClient<Of>>;
 export function connect(options: ClusterConnection): Promise<ClientMembers> {
-  return connectTyped(options, missingTransport, []);
+  const { machine, machines = machine } = Object(options);
+  const services = [machines].flat().flatMap((one) => one?.service ?? []);
+  return connectTyped(options, missingTransport, services);
 }
 
 export { type CredentialOptions, issueCredential } from "../hosting/setup/issue-credential.ts";

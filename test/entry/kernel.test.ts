@@ -17,6 +17,7 @@ import { BARE_HOST } from "../../src/kernel/replica/setup/host.ts";
 import { coreMemoryDefaults } from "../../src/kernel/replica/setup/memory-defaults.ts";
 import { ReplicatedState } from "../../src/kernel/rsm/state/state.ts";
 import { fileStorage } from "../../src/kernel/storage/file.ts";
+import { systemClock } from "../../src/kernel/time/clock.ts";
 import { assemble } from "../../src/services/assembly/machines.ts";
 import { viewstampJobs } from "../../src/services/jobs/machine/machine.ts";
 import { kv } from "../../src/services/kv/machine.ts";
@@ -356,6 +357,25 @@ test("status and backups work, and the directory and its backups open whole with
   const [served] = await serve("--data", join(folder, "restored"), "--machine", TALLY_FILE);
   await run("put", "k", "v", "--cluster", served, ...PATIENTLY);
   assert.is(await run("call", "tally.sum", '"x"', "--cluster", served, ...PATIENTLY), "2");
+});
+
+test("an unsent write of kv outlives its session, as with a full client, unless its key is ephemeral", async () => {
+  for (const listed of [{ machine: kv }, { machines: [kv, tally] }]) {
+    const cluster = new Cluster("a", [kv, tally]);
+    const node = await cluster.start("a", kernel);
+    const options = { ...cluster.reach, machines: undefined, ...listed, ...PATIENT_CLIENT, sessionTtlMs: 1000 };
+    const client = await closedLater(kernel.connect(options));
+    const keys = "machine" in listed ? client : client.kv;
+    await keys.put({ key: "a", value: "1" });
+    await node.stop();
+    // The clock is paced, so the client has seen its connection end, and still has its session.
+    await new Promise<void>((resolve) => systemClock.setTimer(50, resolve));
+    const lasting = keys.put({ key: "b", value: "2" });
+    await rejection(keys.put({ key: "c", value: "3", ephemeral: true }), "SessionExpired");
+    await cluster.start("a", kernel);
+    await lasting;
+    assert.is((await keys.get("b")).value, "2");
+  }
 });
 
 test.run();

@@ -31,6 +31,7 @@ import type {
 } from "./calls.ts";
 import type { KvOperations } from "./carrier.ts";
 import { type KvClientParts, methodsOf } from "./client/methods.ts";
+import { KV_SERVICE } from "./client/service.ts";
 import { EntryMap } from "./counted-map.ts";
 import { KV_LEVELS } from "./levels.ts";
 import { attributesOf, checkStated, expiryOf } from "./lifetimes.ts";
@@ -194,6 +195,7 @@ export const kv: Machine<"kv", KvState, KvCommands, KvQueries> & KvClientParts =
   restoreEncoded: () => new StoreRestoration(),
   historyOf: (state) => storeOf(state as KvState).history,
   signature: KV_SIGNATURE,
+  service: KV_SERVICE,
 }) as typeof kv;
 
 builtIn(kv, 2);

@@ -114,6 +114,8 @@ export interface OwnParts {
   readonly knownFault?: string;
   /** The signature that clients use instead of this definition. */
   readonly signature?: Signature;
+  /** The machine's `ClientService`, for the client of `viewstamp/kernel`, which imports none. */
+  readonly service?: object;
 }
 
 export interface Parts extends Omit<AnyMachine, Typed>, OwnParts {
