@@ -134,6 +134,52 @@ test("a new field inside a stored object blocks the switch, for a node that got 
   assert.match(host.faults[0].error.message, '"stats.asks", which the stored state lacks');
 });
 
+test("a state of another kind than that of init stops the start, and blocks the switch", () => {
+  const inits = [() => ({ n: 0 }), () => new Map(), () => new Set(), () => []];
+  for (const stored of inits)
+    for (const init of [...inits, () => ({ n: 0, rows: new Table() })]) {
+      const fits = init().constructor === stored().constructor;
+      const { machine } = standIn(box({ init: stored }), box({ version: 2, since: 1, init }));
+      assert.is(/Use previous and migrate to convert it/.test(machine.misfit() ?? ""), !fits, `${stored} ${init}`);
+      assert.is(machine.upgrade(at(2)), fits, `${stored} ${init}`);
+    }
+});
+
+test("a Map lacks the fields of init: without a new version, after a migrate, and inside the state", () => {
+  const previous = box({ init: () => new Map() });
+  const init = () => ({ prices: new Map(), n: 0 });
+  assert.match(standIn(previous, box({ init })).machine.misfit(), "the stored state has the type Map");
+  assert.is(standIn(previous, box({ init, checks: { fields: false } })).machine.misfit(), undefined);
+  const migrating = (migrate) => standIn(previous, box({ version: 2, previous, migrate, init })).machine;
+  assert.not.ok(migrating((old) => old).upgrade(at(2)));
+  assert.ok(migrating((prices) => ({ prices, n: 0 })).upgrade(at(2)));
+  const nested = box({ version: 2, since: 1, init: () => ({ it: init() }) });
+  assert.match(standIn(box({ init: () => ({ it: new Map() }) }), nested).machine.misfit(), '"it.prices"');
+});
+
+test("a first table stops the start exactly if the other fields are too large for the switch", () => {
+  for (const length of [16_000, 17_000]) {
+    const old = box({ init: () => ({ text: "x".repeat(length) }) });
+    const edited = (added) => standIn(old, box({ version: 2, since: 1, init: () => ({ text: "", added }) })).machine;
+    const fits = length === 16_000;
+    assert.is(/at most 16384 bytes in its other fields/.test(edited(new Table()).misfit() ?? ""), !fits);
+    assert.is(edited(new Table()).upgrade(at(2)), fits);
+    assert.equal([edited(new Map()).misfit(), edited(new Map()).upgrade(at(2))], [undefined, true]);
+  }
+});
+
+test("a new field whose init reads the clock has the date of the entry that first changes it", () => {
+  for (const rest of [{}, { rows: new Table() }]) {
+    const init = () => ({ ...rest, stats: { from: Date.now(), runs: 0 } });
+    const count = ({ stats }, by) => [stats.from, (stats.runs += by)];
+    const host = standIn(box({ init: () => rest }), box({ version: 2, since: 1, init, ...running(count) }));
+    const runAt = (now, by) => Object.assign(host, { now }).value("box", "run", by);
+    assert.equal([...runAt(1000, 0), ...runAt(2000, 1), ...runAt(3000, 1)], [1000, 0, 2000, 1, 2000, 2]);
+    assert.ok(host.machine.upgrade(at(2), host.context()));
+    assert.equal(runAt(4000, 1), [2000, 3]);
+  }
+});
+
 test("a state that its commands have reshaped takes an edit, at most with its objects declared partial", () => {
   const cyclic = (node = { next: {} }) => Object.assign(node, { next: node });
   const programs = [

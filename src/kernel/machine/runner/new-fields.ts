@@ -6,15 +6,24 @@
  */
 import { encodeStored, KEEPS_ALL } from "../../protocol/codec/stored.ts";
 import type { Parts } from "../definitions/parts.ts";
-import { isObject } from "../plain/data.ts";
+import { isObject, kindOf } from "../plain/data.ts";
 import { rowsOf } from "../tables/table.ts";
 
 export type Fields = Record<string | symbol, unknown>;
 
 /** Returns the fields of `empty` that `state` lacks, except those whose initial value is `undefined`. */
 export function missingFields(empty: object, state: object): string[] {
-  if (Symbol.iterator in empty || Symbol.iterator in state) return [];
+  if (Symbol.iterator in empty) return [];
   return Object.entries(empty).flatMap(([name, value]) => (value === undefined || name in state ? [] : name));
+}
+
+/** Returns an error message if `init` returns another kind of state than the stored one, such as an object for a `Map`. */
+export function kindMisfit({ name, snapshot }: Parts, empty: object, state: object): string | undefined {
+  const [wanted, stored] = [kindOf(empty), kindOf(state)];
+  // `{}` also stands for an `init` that throws (see `declaredFields`).
+  const isUnknown = wanted === "Object" && Object.keys(empty).length === 0;
+  if (wanted === stored || isUnknown || !wanted || !stored || snapshot !== undefined) return undefined;
+  return `init of machine "${name}" returns a state of the type ${wanted}, but the stored state has the type ${stored}. Use previous and migrate to convert it`;
 }
 
 /**
