@@ -15,46 +15,63 @@ export function textOf(value: unknown): string | undefined {
 }
 
 /**
- * Returns a value equal to `next` that reuses equal objects of `old`, preferably from the same position. Changes
- * neither argument.
+ * Returns a value equal to `next` that reuses equal objects of `old` from the same depth, preferably from the same
+ * position. Each is used only once, because a page tells equal rows apart by their identity. Changes neither argument.
  */
 export function withPartsOf(old: unknown, next: unknown): unknown {
-  let parts: Map<string | undefined, unknown> | undefined;
-  const collect = (part: unknown): void => {
-    if (Object(part) !== part) return;
-    if (part !== old) parts!.set(textOf(part), part);
-    if (hasFields(part)) Object.values(part).forEach(collect);
-  };
-  const find = (part: unknown): unknown => {
-    if (parts === undefined) {
-      parts = new Map();
-      collect(old);
-      parts.delete(undefined);
+  if (old === next || Object(old) !== old) return next;
+  const reused = new Map<unknown, unknown>();
+  const opened = new Set<unknown>();
+  /**
+   * Handles one depth, so that a whole row is reused before another row can take a part of it. `wanted` maps each new
+   * object to the old value at its position.
+   */
+  const match = (spare: Set<unknown>, wanted: Map<unknown, unknown>): void => {
+    const reuse = (part: unknown, equal: unknown): unknown =>
+      spare.delete(equal) && wanted.delete(part) && reused.set(part, equal);
+    for (const [part] of wanted) reuse(part, part);
+    for (const [part, before] of wanted) if (isEqual(before, part)) reuse(part, before);
+    if (!spare.has(old) && wanted.size > 0) {
+      const equals = Map.groupBy([...spare].reverse(), textOf);
+      equals.delete(undefined);
+      for (const [part] of wanted) reuse(part, equals.get(textOf(part))?.pop());
     }
-    return parts.size > 0 ? parts.get(textOf(part)) : undefined;
+    const inner = new Map();
+    for (const [part, before] of wanted)
+      if (!opened.has(part) && opened.add(part))
+        for (const [name, field] of objectsIn(part)) inner.set(field, Object(before)[name]);
+    if (inner.size > 0) match(new Set([...spare].flatMap(objectsIn).map(([, field]) => field)), inner);
   };
-
-  const share = (before: unknown, after: unknown): unknown => {
-    if (before === after || Object(after) !== after) return after;
-    let shared = after;
-    if (hasFields(after)) {
-      const isAlike = hasFields(before) && Array.isArray(before) === Array.isArray(after);
-      const oldNames = isAlike ? Object.keys(before) : [];
-      const names = Object.keys(after);
-      const copy = (Array.isArray(after) ? [...after] : { ...after }) as Fields;
-      let isSame = isAlike && oldNames.length === names.length;
-      names.forEach((name, at) => {
-        const field = isAlike && Object.hasOwn(before, name) ? before[name] : undefined;
-        copy[name] = share(field, after[name]);
-        isSame &&= oldNames[at] === name && Object.is(copy[name], field);
-        if (!Object.is(copy[name], after[name])) shared = copy;
-      });
-      if (isSame) return before;
-    } else if (Object(before) === before && textOf(before) === (textOf(after) ?? null)) return before;
-    return after === next ? shared : (find(after) ?? shared);
+  const rebuilt = (part: unknown): unknown => {
+    if (reused.has(part)) return reused.get(part);
+    let copy: Fields | undefined;
+    for (const [name, field] of objectsIn(part)) {
+      const shared = rebuilt(field);
+      if (shared !== field) (copy ??= (Array.isArray(part) ? [...part] : { ...Object(part) }) as Fields)[name] = shared;
+    }
+    return copy ?? part;
+  };
+  const share = (): unknown => {
+    match(new Set([old]), new Map([[next, old]]));
+    return rebuilt(next);
   };
   // An optimistic patch may have created a cycle, which overflows the stack. Nothing is shared then.
-  return unlessThrown(() => share(old, next)) ?? next;
+  return unlessThrown(share) ?? next;
+}
+
+function isEqual(one: unknown, other: unknown): boolean {
+  if (Object.is(one, other)) return true;
+  if (!hasFields(one) || !hasFields(other)) return Object(one) === one && textOf(one) === (textOf(other) ?? null);
+  const [names, otherNames] = [Object.keys(one), Object.keys(other)];
+  return (
+    Array.isArray(one) === Array.isArray(other) &&
+    names.length === otherNames.length &&
+    names.every((name, at) => name === otherNames[at] && isEqual(one[name], other[name]))
+  );
+}
+
+function objectsIn(part: unknown): [name: string, field: unknown][] {
+  return hasFields(part) ? Object.entries(part).filter(([, field]) => Object(field) === field) : [];
 }
 
 /**

@@ -1,4 +1,5 @@
-// The law: the shared value equals the new one, and each of its parts that the old value has too is the old one's.
+// The law: the shared value equals the new one, has no object twice, and has a new object only if every equal object at
+// that depth of the old value is in use.
 import { isDeepStrictEqual } from "node:util";
 import * as fc from "fast-check";
 import { test } from "uvu";
@@ -21,12 +22,15 @@ const { value } = fc.letrec((tie) => ({
 }));
 
 const bytesOf = (one) => encodeValue(one).toHex();
-const partsOf = (one) =>
+const partsOf = (one, depth = 0) =>
   Object(one) === one
-    ? Object.values(one).flatMap((part) => (Object(part) === part ? [part, ...partsOf(part)] : []))
+    ? [
+        { part: one, kind: `${depth} ${bytesOf(one)}` },
+        ...Object.values(one).flatMap((part) => partsOf(part, depth + 1)),
+      ]
     : [];
 
-test("generated values share exactly their equal parts, wherever those have moved", async () => {
+test("generated values share each equal part once, also if it has moved", async () => {
   const rows = fc.array(value, { maxLength: 5 });
   const law = fc.property(rows, rows, fc.nat(5), (old, added, cut) => {
     const next = structuredClone([...added, ...old.slice(cut)]);
@@ -35,16 +39,42 @@ test("generated values share exactly their equal parts, wherever those have move
     assert.ok(isDeepStrictEqual(shared, next) && bytesOf(shared) === before[1]);
     assert.equal([old, next].map(bytesOf), before);
     assert.is(shared === old, before[0] === before[1]);
-    const [oldParts, oldBytes] = [new Set(partsOf(old)), new Set(partsOf(old).map(bytesOf))];
-    for (const part of partsOf(shared)) assert.is(oldParts.has(part), oldBytes.has(bytesOf(part)));
+    const [oldParts, parts] = [partsOf(old), partsOf(shared)];
+    const [wasThere, isThere] = [oldParts, parts].map((all) => new Set(all.map(({ part }) => part)));
+    assert.is(isThere.size, parts.length, "no object is there twice");
+    const unused = new Set(oldParts.filter(({ part }) => !isThere.has(part)).map(({ kind }) => kind));
+    for (const { part, kind } of parts) assert.ok(wasThere.has(part) || !unused.has(kind));
+    // A row whose equal has moved is reused whole, even if a new row would take a part of it.
+    for (const row of old.slice(cut))
+      if (Object(row) === row) assert.ok(shared.some((one) => old.includes(one) && bytesOf(one) === bytesOf(row)));
   });
   await fc.assert(law, { seed: SEED, numRuns: 1000 });
+});
+
+test("equal rows stay different objects, and a patch's own rows keep their identity", () => {
+  const order = () => ({ pizza: "salami", extras: [] });
+  const old = [order(), order()];
+  const grown = withPartsOf(old, [order(), order(), order(), { pizza: "funghi", extras: [] }]);
+  assert.equal(
+    grown.map((row) => old.indexOf(row)),
+    [0, 1, -1, -1],
+  );
+  assert.is(new Set(grown.map(({ extras }) => extras)).size, 4);
+  const added = order();
+  const patched = withPartsOf(old, [added, ...old]);
+  assert.equal(
+    patched.map((row) => [added, ...old].indexOf(row)),
+    [0, 1, 2],
+  );
 });
 
 test("what a patch makes is shown as it is, even a cycle or an instance of a class", () => {
   const cycle = { rows: [] };
   cycle.rows.push(cycle);
   assert.is(withPartsOf({ rows: [] }, cycle), cycle);
+  const other = { rows: [1] };
+  other.rows.push(other);
+  assert.is(withPartsOf(cycle, other), other);
   const next = [new URL("memory://b")];
   assert.is(withPartsOf([new URL("memory://a")], next)[0], next[0]);
 });
