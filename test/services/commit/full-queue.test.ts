@@ -1,4 +1,5 @@
-// The law: a tick waits if, and only if, it has tried to add a job to a full queue. No job is lost or added twice.
+// The law: a tick waits if, and only if, it has tried to add a job to a full queue, or has not caught the error
+// of a full group. No job is lost or added twice.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -155,6 +156,30 @@ test("a tick waits for a full group, and no other group's does", () => {
   assert.equal(left(), [2]);
   jobs("cancelAll", { queue: "mail", state: "waiting" });
   assert.equal(left(), []);
+});
+
+test("a tick that catches the error of a full group goes on, as at level 8, unless the queue is full too", () => {
+  for (const kind of ["tables", "plain"])
+    for (const level of [8, 9]) {
+      const codes = [];
+      const skipping = (ctx, { queue, id, group }) => {
+        try {
+          ctx.addJob(queue, id, { group });
+        } catch (error) {
+          codes.push(error.code);
+        }
+      };
+      const { jobs, plan, advance, left, need, waiting } = cluster(planner(kind, skipping), level);
+      jobs("configure", { queue: "mail", maxWaiting: 2, groupMaxWaiting: 1 });
+      jobs("add", { queue: "mail", group: "ada" });
+      for (const [id, group] of ["ada", "bob"].entries()) plan({ id, at: 10, queue: "mail", group });
+      advance(10);
+      assert.equal([left(), waiting("mail"), codes], [[], 2, ["QueueFull"]], `${kind} at level ${level}`);
+      plan({ id: 2, at: 0, queue: "mail", group: "ada" });
+      assert.equal([left(), need()], [[2], "exempt"]);
+      jobs("cancelAll", { queue: "mail", state: "waiting" });
+      assert.equal([left(), waiting("mail")], [[], 1]);
+    }
 });
 
 test("with an own snapshot, one tick passes the limit, and the next waits even while other machines tick", async () => {

@@ -76,6 +76,8 @@ export interface Outbox {
   readonly isRefused: boolean;
   /** Buffers a job. Throws `MachineError` if a limit is exceeded; any other error is a bug in the calling machine. */
   add(queue: string, data: unknown, options: object | undefined): void;
+  /** Called with what a tick has thrown. If that is an error of `add` which waiting can end, it sets `isStillFull`. */
+  failed(error: unknown): void;
   /** Stores the jobs of a successful step. Returns the step's `own` notices plus any that the new jobs cause. */
   insert(context: EntryContext, own: readonly Notice[]): readonly Notice[];
 }

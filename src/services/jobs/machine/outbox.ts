@@ -61,6 +61,8 @@ class JobOutbox implements Outbox {
   /** A tick has no caller to tell, so it may add any number of jobs, and the next tick waits instead. */
   readonly #isBounded: boolean;
   #bytes = 0;
+  /** The last error that a tick got for a full group. */
+  #fullGroup: { readonly error: unknown; readonly isStillFull: () => boolean } | undefined;
 
   constructor(machines: Participants, queues: readonly string[], step: OutboxStep) {
     this.#step = step;
@@ -96,17 +98,33 @@ class JobOutbox implements Outbox {
       throw new MachineError("TooManyJobs", { max: MAX_JOBS_PER_STEP, maxBytes: MAX_JOB_BYTES_PER_STEP });
     const { operations } = this.#jobs;
     // The job is a copy, because the handler may go on to change its data.
-    const parsed = operations.parse(decodeValue(encoded));
+    const parsed = operations.parse(decodeValue(encoded)) as AddInput;
     const isTried = this.#step === "undoableTick" || this.#step === "lastingTick";
     // Each job is checked alone, against the queue as the step found it, so a queue never fills halfway through a step.
     const pending = operations.pending(isTried);
     pending.add(parsed);
-    if (isTried) this.isStillFull ??= this.#shortageOf(parsed as AddInput);
+    if (this.#step === "undoableTick") this.#checkGroup(parsed);
+    if (isTried) this.isStillFull ??= this.#shortageOf(parsed);
     if (this.isRefused) throw new Error("a queue is full, so this tick is undone, and runs again when there is room");
     this.#added.push({ encoded, pending });
     this.#bytes += encoded.length;
     if (!this.#addsTo.includes(queue)) this.#addsTo.push(queue);
     this.#keepsIds ||= job["id"] !== undefined;
+  }
+
+  failed(error: unknown): void {
+    if (error === this.#fullGroup?.error) this.isStillFull ??= this.#fullGroup?.isStillFull;
+  }
+
+  /** A tick may catch the error of a full group and go on, so that one tenant does not hold up all the others. */
+  #checkGroup(job: AddInput): void {
+    if (job.group === undefined || this.#shortageOf({ ...job, group: undefined }) !== undefined) return;
+    try {
+      this.#jobs!.operations.pending().add(job);
+    } catch (error) {
+      this.#fullGroup = { error, isStillFull: this.#shortageOf(job)! };
+      throw error;
+    }
   }
 
   /** The result keeps neither the job's data nor this outbox in memory. */
