@@ -16,6 +16,8 @@ export interface ServedResult {
   readonly hash: number;
   /** The runtime of that primary; empty if it is unknown. */
   readonly runtime: string;
+  /** The last log index that a node is known to have executed with an edit of the running version's code. */
+  readonly editedThrough?: number;
 }
 
 /** A served result as a node stores it. */

@@ -14,4 +14,5 @@ export const servedResult: Schema<ServedResult> = v.object({
   seqno: count,
   hash: count,
   runtime: runtimeName,
+  editedThrough: v.exactOptional(count),
 });

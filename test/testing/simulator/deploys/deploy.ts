@@ -52,12 +52,8 @@ class Run {
   /** The build, from 1, that all nodes run in the end. */
   readonly #last: number;
   readonly #shoppers: Shoppers;
-  /**
-   * The nodes that report a difference when they return: an old primary whose last results went unchecked, and a node
-   * whose older code replays what a newer build has served.
-   */
+  /** The old primaries whose last results went unchecked. Each reports a difference when it returns. */
   readonly #mayReport = new Set<string>();
-  #newestLeadingBuild = 1;
   /** The last primary that has been active, and the processes of its members. */
   #served: { node: SimNode; build: number; at: number; members: unknown[] } | undefined;
 
@@ -107,11 +103,6 @@ class Run {
     );
     for (const node of this.cluster.nodes) {
       node.runsEdits = true;
-      node.watch = (event) => {
-        const differs = event.event === "path" && event.name === "divergedInReplay";
-        if (differs && this.#style === "any order" && node.started < this.#newestLeadingBuild)
-          this.#mayReport.add(node.id);
-      };
       node.isMisfit = (text) => {
         if (!refusalOf(builds[node.started - 1])?.test(text)) return false;
         this.kinds.add(nestsField ? "nested field refused" : "renamed table refused");
@@ -138,7 +129,6 @@ class Run {
           const node = this.cluster.node(id);
           const members = view.members.map((member) => this.cluster.node(member.id));
           this.#excuseLastMoments(members);
-          this.#newestLeadingBuild = Math.max(this.#newestLeadingBuild, node.started);
           const processes = members.map(({ host }) => host.proc);
           this.#served = { node, build: node.started, at: this.cluster.world.now, members: processes };
         },

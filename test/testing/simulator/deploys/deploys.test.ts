@@ -19,6 +19,10 @@ test("an old primary that reports the unchecked last moments does not hold up th
   assert.is((await deploy(820_006)).failure, undefined);
 });
 
+test("a node that restarts before its repair does not hold up the deploy", async () => {
+  assert.is((await deploy(330)).failure, undefined);
+});
+
 test("a deploy refuses a new field by name, a new field inside a stored object, and a renamed table", async () => {
   const seeds = { "new field by name refused": 88, "nested field refused": 541, "renamed table refused": 986 };
   for (const [kind, seed] of Object.entries(seeds)) {
