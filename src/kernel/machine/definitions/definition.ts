@@ -539,6 +539,9 @@ export interface MachineParts<State, Notice, Previous> {
    * An edit with `since` is refused if a stored object lacks a field that it has in `init`. `partial` lists the objects
    * whose fields your commands delete or replace, such as `["stock", "game.phase"]`. These stay as they are.
    *
+   * With `since`, `fields` also fails a command or hook that puts `NaN` or an invalid `Date` in a field that the stored
+   * row or object lacks, as `row.bids++` does on a row from before the edit. Changing `fields` then needs a new version.
+   *
    * The `state` check examines only the first 10,000 values. It skips the rows of tables, and machines with their own
    * `snapshot`.
    *

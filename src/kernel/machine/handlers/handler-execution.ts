@@ -8,6 +8,7 @@
 import type { EntryContext } from "../../protocol/machine.ts";
 import { ORIGIN, type Viewstamp } from "../../protocol/view.ts";
 import { keyDigest } from "../../util/digests.ts";
+import { checkChanges, checkFields, checkRow } from "../checks/lacking-fields.ts";
 import { LostChanges } from "../checks/lost-changes.ts";
 import { endTraps } from "../checks/row-traps.ts";
 import { RowWatch } from "../checks/row-watch.ts";
@@ -43,6 +44,7 @@ export class HandlerExecution {
   readonly #tables: TableState | undefined;
   readonly #borrowed: BorrowedFields | undefined;
   readonly #stored: object;
+  readonly #checksFields: boolean;
   /** The state for the handler. */
   readonly state: object;
 
@@ -67,6 +69,9 @@ export class HandlerExecution {
     const rows = this.#rows;
     const running = runningHandler();
     running.rows = rows;
+    // This includes a node that stands in: it may execute commands that the old code never has.
+    this.#checksFields = rules.checksLackingFields && parts.writtenFor !== undefined && checks?.fields !== false;
+    running.checkNaN = this.#checksFields ? (table, key, row) => checkRow(this.#stored, table, key, row) : undefined;
     running.isLenient = !isStrict;
     const isQuery = date !== undefined && viewstamp === undefined;
     running.takesAnyBound = !rules.checksBounds && !isQuery;
@@ -111,9 +116,10 @@ export class HandlerExecution {
   commit({ onWrite }: EntryContext): void {
     this.#borrowed?.store();
     this.checkRows(this.#stored);
-    this.#tables?.commit(this.#stored, this.#rules);
+    this.#tables?.commit(this.#stored, this.#rules, this.#checksFields ? checkFields : undefined);
     this.#maps?.commit();
-    const digest = this.#tables?.digest(this.#rules) ?? this.#transaction?.commit();
+    const digest =
+      this.#tables?.digest(this.#rules) ?? this.#transaction?.commit(this.#checksFields ? checkChanges : undefined);
     if (digest !== undefined && this.#rules.isStrict) onWrite?.(digest);
   }
 
@@ -121,6 +127,7 @@ export class HandlerExecution {
   leave(): void {
     const running = runningHandler();
     running.rows = undefined;
+    running.checkNaN = undefined;
     running.isLenient = false;
     running.takesAnyBound = false;
     running.keepsKinds = false;

@@ -15,6 +15,8 @@ export interface HandlerRules extends Keeping {
   readonly reachesLibraries: boolean;
   /** A result of `migrate` that lacks a field of `init` fails the migration. */
   readonly needsEveryField: boolean;
+  /** In a definition with `since`, a handler fails if it puts `NaN` in a field that a stored object lacks. */
+  readonly checksLackingFields: boolean;
   /** A failed command is rolled back even with a custom `snapshot`, if the state consists of `VersionedMap`s. */
   readonly undoesMaps: boolean;
   /** `undoesMaps` also applies if the state has further fields that are numbers, strings, booleans or bigints. */
@@ -40,6 +42,7 @@ export function rulesAt(level: number): HandlerRules {
     watchesEveryRow: level >= FEATURE_LEVELS.rowTraps,
     reachesLibraries: level >= FEATURE_LEVELS.keptGlobals,
     needsEveryField: level >= FEATURE_LEVELS.wholeMigrations,
+    checksLackingFields: level >= FEATURE_LEVELS.edits,
     undoesMaps: level >= FEATURE_LEVELS.undoOfMaps,
     undoesScalars: level >= FEATURE_LEVELS.undoOfScalars,
     undoesPrimitives: level >= FEATURE_LEVELS.undoOfPrimitives,

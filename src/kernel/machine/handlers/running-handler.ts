@@ -18,6 +18,8 @@ export interface RowObserver {
 
 export interface RunningHandler {
   rows: RowObserver | undefined;
+  /** Called before a row with `NaN` or an invalid date is stored, and throws to refuse it. */
+  checkNaN: ((table: object, key: Key, row: Packed) => void) | undefined;
   /** True if the handler runs below feature level 6; the opposite of `HandlerRules.isStrict`. */
   isLenient: boolean;
   /** The opposite of `HandlerRules.checksBounds`. Inverted so that the default, outside a handler, is to check. */
@@ -41,6 +43,7 @@ let shared: RunningHandler | undefined;
 export function runningHandler(): RunningHandler {
   shared ??= (globalThis as { [KEY]?: RunningHandler })[KEY] ??= {
     rows: undefined,
+    checkNaN: undefined,
     isLenient: false,
     takesAnyBound: false,
     keepsKinds: false,

@@ -87,9 +87,10 @@ export class ArrayChanges {
     return digest;
   }
 
-  /** Returns the array as it was before the handler, which may be another object. */
-  undone(changed: unknown[]): unknown[] {
-    const array = this.#copy ?? changed;
+  /** Returns the array as it was before the handler, which may be another object. With `copy`, changes nothing. */
+  undone(changed: unknown[], copy?: (array: unknown[]) => unknown[]): unknown[] {
+    const source = this.#copy ?? changed;
+    const array = copy?.(source) ?? source;
     for (let splice = this.#log; splice !== undefined; splice = splice.previous)
       spliced(array, splice.start, splice.inserted, splice.removed, splice.density);
     return array;

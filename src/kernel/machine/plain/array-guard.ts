@@ -9,7 +9,15 @@
  */
 import { MAX_HOLES } from "../../protocol/codec/values.ts";
 import { keyDigest } from "../../util/digests.ts";
-import { indexesIfHoles, indexesOf, isSparse, lengthen, MAX_ARRAY_LENGTH, MAX_KEPT_HOLES } from "../../util/holes.ts";
+import {
+  indexesIfHoles,
+  indexesOf,
+  isSparse,
+  lengthen,
+  MAX_ARRAY_LENGTH,
+  MAX_KEPT_HOLES,
+  sparseSlice,
+} from "../../util/holes.ts";
 import { ArrayChanges, type Density, spliced } from "./array-changes.ts";
 import { ARRAY_METHODS, type Items } from "./array-methods.ts";
 import { checkHoles, notPlain } from "./data.ts";
@@ -146,6 +154,13 @@ export class ArrayGuard extends ProxyGuard<unknown[], ArrayChanges> implements I
     const changes = this.draft!.changes!;
     this.base = changes.undone(this.base);
     this.holes = changes.holes;
+  }
+
+  /** Returns a copy of the array as it was before the handler changed it. */
+  original(): readonly unknown[] {
+    const copy = (array: unknown[]): unknown[] =>
+      this.holes > 0 || this.draft!.changes!.holes > 0 ? sparseSlice(array, 0, array.length) : array.slice();
+    return this.draft!.changes!.undone(this.base, copy);
   }
 
   shallowCopy(): object {

@@ -43,9 +43,13 @@ export class Transaction implements ActiveTransaction {
   /** Deferred copying of objects that are nested too deeply for recursion. */
   #postponed: (() => void)[] | undefined;
   #digest = 0;
+  readonly #root: object;
+  /** Whether the handler has stored `NaN` or an invalid date. */
+  #hasNaN = false;
 
   constructor(state: PlainState) {
     const { root } = state;
+    this.#root = root;
     this.isExact = state.isExact;
     this.keepsHoles = state.keepsHoles;
     beginTransaction(this);
@@ -109,6 +113,7 @@ export class Transaction implements ActiveTransaction {
       if (typeof value === "function" || typeof value === "symbol") throw notPlain(`a ${typeof value}`);
       // This throws if the bigint is too large to encode.
       if (typeof value === "bigint") encodeShortLived(value);
+      if (Number.isNaN(value)) this.#hasNaN = true;
       this.#digest = keyDigest(value, this.#digest);
       return value;
     }
@@ -129,6 +134,7 @@ export class Transaction implements ActiveTransaction {
     const loss = isExact ? lossOf(value) : undefined;
     if (loss !== undefined) throw notPlain(loss);
     const shell = (isExact ? exactShellOf : shellOf)(value, kind);
+    if (kind === "Date" && Number.isNaN(Number(shell))) this.#hasNaN = true;
     const guard = newGuard(shell, kind, isExact);
     (this.#adopted ??= new Map()).set(value, guard);
     if (levels > 0) this.#fill(guard, shell, value, kind, levels);
@@ -161,8 +167,11 @@ export class Transaction implements ActiveTransaction {
     return digest;
   }
 
-  /** Returns a digest of what was written. @throws if a snapshot could not store that, and then commits nothing */
-  commit(): number {
+  /**
+   * Returns a digest of what was written. If that includes `NaN`, `checkNaN` is first called for each changed object.
+   * @throws if a snapshot could not store the changes, or if `checkNaN` throws, and then commits nothing
+   */
+  commit(checkNaN?: (guard: Guard, root: object, isNew: (value: object) => boolean) => void): number {
     if (!isActive(this)) throw new TypeError("a handler must not call into its node");
     const prepared: Guard[] = [];
     let digest = 0;
@@ -172,6 +181,8 @@ export class Transaction implements ActiveTransaction {
       prepared.push(guard);
       digest = (digest + mixed(mixed(guard.fixPlace(), 0), ofChanges)) | 0;
     }
+    if (this.#hasNaN && checkNaN !== undefined)
+      for (const guard of prepared) checkNaN(guard, this.#root, (value) => this.#adopted?.has(value) === true);
     for (const guard of prepared) guard.apply();
     this.#changed.length = 0;
     return digest;

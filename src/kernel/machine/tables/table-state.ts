@@ -4,7 +4,7 @@
  * other fields. Its changes take effect only if it succeeds.
  * @module
  */
-import { Writer } from "../../protocol/codec/bytes.ts";
+import { nansWritten, Writer } from "../../protocol/codec/bytes.ts";
 import { decodeStored, encodeStored, type Keeping } from "../../protocol/codec/stored.ts";
 import { writeValue } from "../../protocol/codec/values.ts";
 import { crc32 } from "../../util/crc32.ts";
@@ -181,7 +181,7 @@ export class TableState {
   }
 
   /** Stores a handler's view as the new state. @throws if it cannot be encoded, and then commits nothing */
-  commit(view: object, keeping: Keeping): void {
+  commit(view: object, keeping: Keeping, checkNaN?: (old: Uint8Array, fields: Uint8Array) => void): void {
     const fields: Fields = withPrototypeOf(view, { ...view });
     const tables: TableField[] = [];
     for (const name of Object.keys(fields)) {
@@ -192,11 +192,13 @@ export class TableState {
       tables.push({ name, table: fields[name] as TableField["table"], rows });
       fields[name] = null;
     }
+    const nans = nansWritten();
     const encoded = encodeStored(fields, keeping);
     if (encoded.length > MAX_FIELD_BYTES)
       throw new RangeError(
         `the state's fields besides its tables take ${encoded.length} bytes, but at most ${MAX_FIELD_BYTES} are allowed; keep data that grows in a Table`,
       );
+    if (nansWritten() !== nans) checkNaN?.(this.#fields, encoded);
     const before = this.#tables;
     if (tables.length !== before.length || tables.some((field, at) => !isSameField(field, before[at]!))) {
       const declared = this.#declared;

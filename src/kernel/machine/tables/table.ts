@@ -2,6 +2,7 @@
  * Provides `Table`, the sorted map in which a user's machine stores its records.
  * @module
  */
+import { nansWritten } from "../../protocol/codec/bytes.ts";
 import { encodeStored } from "../../protocol/codec/stored.ts";
 import { runningHandler } from "../handlers/running-handler.ts";
 import { entryOf, type IndexFunction, isGenerator, partsIn } from "../indexes/table-index.ts";
@@ -181,7 +182,9 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   set(key: Key, row: Row | ReadonlyRow<Row>): this {
     const running = runningHandler();
     const { rows } = running;
+    const nans = nansWritten();
     const stored = pack(encodeStored(rows === undefined ? row : rows.encodable(row), running));
+    if (nansWritten() !== nans) running.checkNaN?.(this, key, stored);
     this.#indexes.write(key, stored);
     rows?.wrote(this, key, row, stored);
     return this;

@@ -70,6 +70,7 @@ export function u32At(source: Uint8Array, at: number): number {
 /** Writes eight bytes, big-endian. The caller ensures that they fit. */
 export function putF64(target: Uint8Array, at: number, value: number): void {
   if (Number.isNaN(value)) {
+    nans++;
     // Engines differ in the bits of NaN, so we write one fixed pattern.
     scratchView.setUint32(0, 0x7ff80000);
     scratchView.setUint32(4, 0);
@@ -77,6 +78,13 @@ export function putF64(target: Uint8Array, at: number, value: number): void {
     scratchView.setFloat64(0, value);
   }
   for (let index = 0; index < 8; index++) target[at + index] = scratchView.getUint8(index);
+}
+
+let nans = 0;
+
+/** Compare this before and after encoding a value, to learn without a search whether it has `NaN` or an invalid date. */
+export function nansWritten(): number {
+  return nans;
 }
 
 export function f64At(source: Uint8Array, at: number): number {
