@@ -6,6 +6,7 @@
 import { mayMakePromise } from "../../kernel/machine/checks/asynchronous-input.ts";
 import { guardParsing } from "../../kernel/machine/checks/input.ts";
 import type { Schema } from "../../kernel/machine/definitions/definition.ts";
+import { unlessThrown } from "../../kernel/util/unless-thrown.ts";
 
 /** Bun's `promiseHooks` throw, and a browser has none. */
 export function ignoreDroppedPromises(): void {
@@ -17,11 +18,14 @@ function withHook<Result>(schema: Schema, parse: () => Result): Result {
   // After the first hook, V8 runs every `await` of the process more slowly. So a schema gets none without need.
   if (!mayMakePromise(schema)) return parse();
   const made: Promise<unknown>[] = [];
-  const stop = process.getBuiltinModule("node:v8").promiseHooks.onInit((promise) => void made.push(promise));
+  // Deno has no hooks before 2.9.5, and a runtime that only imitates Node may have a stub that throws.
+  const stop = unlessThrown(() =>
+    process.getBuiltinModule("node:v8")?.promiseHooks?.onInit((promise) => void made.push(promise)),
+  );
   try {
     return parse();
   } finally {
-    stop();
+    stop?.();
     for (const promise of made) promise.catch(ignore);
   }
 }
