@@ -12,7 +12,12 @@ export function processFacts(platform: Platform): Omit<Host, "assemble" | "defau
   const { heapBytes = heapLimitBytes(), memoryBytes = memoryLimitBytes() } = platform;
   const wrote = deadBufferCollector(memoryBytes);
   const runtime = runtimeName();
+  return { ...platform, heapBytes, memoryBytes, runtime, isWatched: isWatched(runtime), wrote };
+}
+
+/** Deno does not reveal its `--watch`. It waits for a handler of `SIGTERM` to close the handle, which Bun does not. */
+function isWatched(runtime: string): boolean {
+  if (runtime.startsWith("bun")) return process.execArgv.some((flag) => flag === "--watch" || flag === "--hot");
   // `node --watch` sets this variable for the program that it runs.
-  const isWatched = runtime.startsWith("node") && process.env["WATCH_REPORT_DEPENDENCIES"] !== undefined;
-  return { ...platform, heapBytes, memoryBytes, runtime, isWatched, wrote };
+  return runtime.startsWith("node") && process.env["WATCH_REPORT_DEPENDENCIES"] !== undefined;
 }

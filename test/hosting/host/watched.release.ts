@@ -1,4 +1,4 @@
-// A developer edits a machine while `node --watch` runs the program.
+// A developer edits a machine while `node --watch` or `bun --watch` runs the program.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -10,9 +10,10 @@ import * as assert from "uvu/assert";
 import { verify } from "../../../src/cli/offline/verification.ts";
 import { fileDisk } from "../../../src/kernel/storage/file/disk.ts";
 import { runAsync } from "../../../src/kernel/storage/steps.ts";
+import { condition, needing } from "../../harness/needs.ts";
 import { PATIENT_NODE } from "../../harness/patient.ts";
 import { until } from "../../harness/until.ts";
-import { root } from "../../runtimes.ts";
+import { findRuntime, root } from "../../runtimes.ts";
 import { newDirectory } from "./support.ts";
 
 const IDLE = `
@@ -60,7 +61,7 @@ let stop = async () => {};
 test.after.each(() => stop());
 
 /** Returns a function that saves a new program, and resolves to what that has found at its start. */
-function watched() {
+function watched(binary = process.execPath) {
   const [folder, data] = [newDirectory(), newDirectory()];
   mkdirSync(folder);
   const file = join(folder, "main.mjs");
@@ -68,7 +69,7 @@ function watched() {
   const save = async (source) => {
     writeFileSync(file, source);
     if (output === undefined) {
-      const child = spawn(process.execPath, ["--watch", file], { stdio: ["ignore", "pipe", "inherit"] });
+      const child = spawn(binary, ["--watch", file], { stdio: ["ignore", "pipe", "inherit"] });
       child.stdout.on("data", (bytes) => (output += bytes));
       stop = async () => void (await Promise.all([once(child, "close"), child.kill()]));
     }
@@ -78,8 +79,8 @@ function watched() {
   return { data, save };
 }
 
-test("an idle program with a large state and a tick takes each edit", async () => {
-  const { data, save } = watched();
+async function editsIdleProgram(binary?: string) {
+  const { data, save } = watched(binary);
   for (const [cents, prices] of [
     [1, []],
     [2, [1]],
@@ -90,7 +91,14 @@ test("an idle program with a large state and a tick takes each edit", async () =
     const saved = () => runAsync(verify(fileDisk(data), () => {})).catch(() => undefined);
     await until("the program is idle", async () => (await saved())?.summary?.snapshot?.at.seqno >= found.applied);
   }
-});
+}
+
+test("an idle program with a large state and a tick takes each edit", () => editsIdleProgram());
+
+const bun = findRuntime("bun");
+needing(test, condition("Bun", bun !== undefined))("an idle program takes each edit under bun --watch too", () =>
+  editsIdleProgram(bun!.command[0]),
+);
 
 test("a busy program that closes on SIGTERM takes each edit", async () => {
   const { data, save } = watched();
