@@ -117,6 +117,27 @@ test("the Svelte component renders on a server, and follows its store in the pag
   await until("the store is idle", () => !props.client.count.store("bolt").getSnapshot().isLive);
 });
 
+test("a store that Svelte's $state has wrapped in a proxy takes patches", async () => {
+  const source = `<script>
+      let { client } = $props();
+      const shelf = $state({ store: client.count.store("bolt") });
+      const count = $derived(shelf.store);
+      export const take = () => client.take("bolt", { optimistic: (update) => update(count, () => 100) });
+    </script>
+    <p>{$count.value} left</p>`;
+  const { code } = svelte.compile(source, { generate: "client" }).js;
+  const browser = await load("proxied", `${code}\nexport { flushSync, mount, unmount } from "svelte";`, "browser");
+  await using app = await openTest({ machines: [stock] });
+  const target = containerOf("");
+  const mounted = browser.mount(browser.default, { target, props: { client: app.machines.stock } });
+  await until("the first result", () => target.textContent === "3 left");
+  const taken = mounted.take();
+  browser.flushSync();
+  assert.is(target.textContent, "100 left");
+  assert.is(await taken, 2);
+  await browser.unmount(mounted);
+});
+
 test.after(async () => {
   await Promise.all([window.happyDOM.close(), stop()]);
   rmSync(folder, { recursive: true, force: true });
