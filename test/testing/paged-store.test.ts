@@ -62,6 +62,10 @@ const ADAPTED = {
   generous: [(entries) => ids(entries).take(1000), true],
   take: [(entries) => ids(entries).take(3), false],
   filteredTake: [(entries) => ids(entries.filter(([id]) => id % 3 === 0).take(3)), false],
+  takeFirst: [(entries) => ids(entries.take(8)).filter((id) => id % 5 === 0), false],
+  takeInVain: [(entries) => ids(entries.take(4)).filter((id) => id > 10), false],
+  takeToAnItem: [(entries) => ids(entries.take(6)).filter((id) => id === 5 || id > 15), false],
+  readBudget: [(entries) => whileBelow(entries, 8, (_id, at) => at).filter((id) => id % 6 === 0), false],
   drop: [(entries) => ids(entries).drop(1), false],
   counted: [(entries) => ids(entries).filter((_id, at) => at < 3), false],
   budget: [(entries) => whileBelow(entries, 3, (_id, at) => at), false],
@@ -107,6 +111,17 @@ const shelf = defineMachine({
     adapted: query(
       v.any(),
       ({ rows }, { name, page }) => pageOf(page, (range) => ADAPTED[name][0](rows.between(0, 99, range))),
+      { allow: "anyone" },
+    ),
+    untilNegative: query(
+      v.any(),
+      ({ rows }, { page }) =>
+        pageOf(page, function* (range) {
+          for (const [id, { rank }] of rows.between(0, 99, range)) {
+            if (rank < 0) return;
+            yield id;
+          }
+        }),
       { allow: "anyone" },
     ),
     unranged: query(v.any(), ({ rows }, { page }) => pageOf(page, () => rows.values()), { allow: "anyone" }),
@@ -381,6 +396,20 @@ virtualTest(
       }
   },
 );
+
+virtualTest("a scan that ends inside a page is refused if later pages would go on behind the gap", async () => {
+  await using app = await filled(9);
+  const { untilNegative, write } = app.machines.shelf;
+  const store = pagedStore(untilNegative, {}, { pageSize: 3 });
+  store.subscribe(() => {});
+  for (let page = 0; page < 3; page++) await settled(store).then(store.loadMore);
+  await write([[7, -1]]);
+  await settled(store);
+  assert.equal(store.getSnapshot().value, [0, 1, 2, 3, 4, 5, 6]);
+  await write([[1, -1]]);
+  await settled(store);
+  assert.match(String(store.getSnapshot().error), "pageOf needs a scan");
+});
 
 virtualTest("a patch finds a row of the view by its identity, also after loadMore", async () => {
   await using app = await filled(6);

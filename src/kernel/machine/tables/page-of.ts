@@ -49,11 +49,13 @@ export function pageOf<Item>(
   /** The first and the last entry that the scan has read since the last item. */
   let following: Cursor | undefined;
   let reached: Cursor | undefined;
-  let hasBegun = false;
+  /** The last entry that the scan has read, and the one before it. */
+  let last: Cursor | undefined;
+  let beforeLast: unknown;
   const onEntry = (position: unknown, isReversed: boolean): void => {
     if (cursors.some((cursor) => cursor[1] !== isReversed)) throw foreignCursor();
-    hasBegun = true;
-    reached = [position, isReversed];
+    beforeLast = last ?? after;
+    last = reached = [position, isReversed];
     following ??= reached;
   };
   try {
@@ -64,7 +66,7 @@ export function pageOf<Item>(
       following = reached = undefined;
     }
   } catch (error) {
-    if (hasBegun || cursors.length === 0 || !(error instanceof TypeError)) throw error;
+    if (last !== undefined || cursors.length === 0 || !(error instanceof TypeError)) throw error;
     // The table has refused a cursor, unless the scan also fails without one.
     pageOf({ size: 1 }, scan);
     throw foreignCursor();
@@ -75,7 +77,26 @@ export function pageOf<Item>(
   const hasItem = (from: unknown, to: unknown): boolean => Iterator.from(scan(rangeOf(from, to))).some(() => true);
   if (next !== undefined && !hasItem(next, found[size])) throw unusableScan();
   if (!goesOn && items.length > 0 && hasItem(found.at(-1), following ?? through)) throw unusableScan();
+  // A scan that has stopped early must stop at that entry wherever it begins, and no later page may go on.
+  if (!goesOn && last !== undefined && readsMoreThan(0, scan, rangeOf(last, through))) {
+    if (readsMoreThan(1, scan, rangeOf(beforeLast, through))) throw unusableScan();
+    if (Array.isArray(through) && hasItem(through, undefined)) throw unusableScan();
+  }
   return next === undefined ? { items } : { items, next, ...(goesOn && through !== undefined && { isCut: true }) };
+}
+
+function readsMoreThan(limit: number, scan: (range: object) => Iterable<unknown>, range: object): boolean {
+  let read = 0;
+  // Only an exception stops a filter that lets nothing pass.
+  const onEntry = (): void => {
+    if (++read > limit) throw unusableScan();
+  };
+  try {
+    Iterator.from(scan({ ...range, [ON_ENTRY]: onEntry })).forEach(() => {});
+  } catch (error) {
+    if (read <= limit) throw error;
+  }
+  return read > limit;
 }
 
 function unusableScan(): TypeError {
