@@ -6,6 +6,7 @@ import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { connect, open } from "../../mod.ts";
 import { startCluster } from "../../src/entry/cluster.ts";
+import { viewstampJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { LocalListener } from "../../src/hosting/host/local-socket.ts";
 import { decodeHelloReply, encodeHelloReply } from "../../src/kernel/protocol/codec/hello-codec.ts";
@@ -20,17 +21,22 @@ import recorded from "./too-old.json" with { type: "json" };
 const frameOf = (name: string) => Uint8Array.fromBase64(recorded[name]);
 const IGNORING = { opened() {}, received() {}, closed() {} };
 
-for (const role of ["client", "node"])
-  virtualTest(`a ${role} of 0.2.0 is told to upgrade, and the node logs that`, async () => {
+for (const [sender, advice] of [
+  ["client of 0.2.0", "upgrade the other side"],
+  ["node of 0.2.0", "upgrade the other side"],
+  ["node of 0.15.0", "a release before 0.16.0: upgrade every node to 0.16.0 first, or stop the whole cluster"],
+])
+  virtualTest(`a ${sender} is told to upgrade, and the node logs that`, async () => {
     const events = [];
-    await using cluster = await startCluster({ nodes: 1, machine: kv, observer: (_, event) => events.push(event) });
+    const observer = (_, event) => events.push(event);
+    await using cluster = await startCluster({ nodes: 1, machine: [kv, viewstampJobs], observer });
     const reply = await new Promise<Uint8Array>((received) => {
-      const opened = () => connection.send(frameOf(`hello of a ${role} of 0.2.0`));
+      const opened = () => connection.send(frameOf(`hello of a ${sender}`));
       const connection = cluster.transport.dial(cluster.urls[0], { ...IGNORING, opened, received });
     });
     for (const { code, text } of [decodeHelloReply(reply), events.find(({ event }) => event === "rejected")]) {
       assert.is(code, "WrongProtocol");
-      assert.match(text, "upgrade the other side");
+      assert.match(text, advice);
     }
   });
 
