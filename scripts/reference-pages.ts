@@ -30,8 +30,6 @@ export interface Page {
   readonly sections: readonly (readonly [heading: string, guide: string, members: string])[];
   /** The members that another page describes. */
   readonly omits?: string;
-  /** An option that the calls' types inherit, but that the handle refuses. */
-  readonly refuses?: string;
   /** Types that no signature names, whose comments the page needs. */
   readonly types?: string;
 }
@@ -80,7 +78,6 @@ If you pass \`machines\` to \`connect\`, the methods are grouped by machine, as 
       ["Elections and single runs", "elections.md", "elect observe singleFlight runOnce"],
       ["Managing locks", "locks.md#find-out-who-holds-a-lock", "query steal close"],
     ],
-    refuses: "subject",
   },
   kv: {
     title: "`kv`",
@@ -116,7 +113,6 @@ ${ERRORS}`,
       ],
       ["Limits and pauses", "job-management.md#order-and-limits", "configure pause resume pausedGroups"],
     ],
-    refuses: "subject",
   },
   job: {
     title: "`job`",

@@ -306,9 +306,7 @@ class Writer {
     if (type.isUnion() || type.isTypeParameter()) return [];
     return type.getProperties().filter(({ name, declarations: [node] = [] }) => {
       if (node === undefined || program.isSourceFileDefaultLibrary(node.getSourceFile())) return false;
-      return (
-        !/^(#|__@)/.test(name) && name !== this.#page.refuses && tagged(commentOf([node]), "internal").length === 0
-      );
+      return !/^(#|__@)/.test(name) && tagged(commentOf([node]), "internal").length === 0;
     });
   }
 

@@ -37,3 +37,18 @@ compiles("one annotation types the queues and machines of open and openTest", as
   await plain.locks.close.call(plain.locks);
   await plain.locks.close.bind(plain.locks)();
 });
+
+compiles("only the handles that take a subject have that option", async () => {
+  const { jobs, locks, kv } = await open({});
+  await kv.get("k", { subject: "ada" });
+  await jobs.list("q", { consistency: "local", limit: 1 });
+  // @ts-expect-error: refused at run time
+  await jobs.get("q", "1", { subject: "ada" });
+  // @ts-expect-error: refused at run time
+  await jobs.list("q", { subject: "ada" });
+  // @ts-expect-error: refused at run time
+  await locks.query({ subject: "ada" });
+  type Reads = "get" | "stepResult" | "list" | "counts" | "queues" | "workers" | "schedules" | "pausedGroups";
+  type KeysOf<One> = One extends object ? keyof One : never;
+  yes<Same<Extract<KeysOf<Parameters<(typeof jobs)[Reads]>[number]>, "subject">, never>>();
+});

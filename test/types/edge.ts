@@ -18,6 +18,9 @@ compiles("a machine is called by its type", async () => {
   await calls.add("1");
   // @ts-expect-error: there is no such call
   await calls.missing();
+  await calls.add(2, { subject: "ada" });
+  // @ts-expect-error: an edge client has no stores
+  await calls.add(2, { optimistic() {} });
 });
 
 compiles("a fake written for 0.3.0 needs none of the later calls", async () => {

@@ -137,8 +137,11 @@ export type EdgeCallers<Calls extends Readonly<Record<string, AnyCommand | AnyQu
 };
 
 /** The commands and queries of a machine, as the edge client calls them. */
-export type EdgeCalls<Of extends AnyMachine> = EdgeCallers<Of["commands"], Omit<CommandOptions, "session">> &
-  EdgeCallers<Of["queries"], Omit<CommandOptions, "session">>;
+export type EdgeCalls<Of extends AnyMachine> = EdgeCallers<
+  Of["commands"],
+  Omit<CommandOptions, "session" | "optimistic">
+> &
+  EdgeCallers<Of["queries"], Omit<CommandOptions, "session" | "optimistic">>;
 
 /** The calls of the key-value store. */
 export type EdgeKv = EdgeCallers<KvCommands> & EdgeCallers<KvQueries>;

@@ -298,7 +298,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /** The names of a queue's paused groups. */
-  pausedGroups(queue: QueueName<Queues>, options?: QueryOptions): Promise<string[]> {
+  pausedGroups(queue: QueueName<Queues>, options?: Omit<QueryOptions, "subject">): Promise<string[]> {
     return this.#run("pausedGroups", queue, options);
   }
 
@@ -309,7 +309,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    * for (const { host, running } of await app.jobs.workers("mail")) console.log(host, running);
    * ```
    */
-  workers(queue: QueueName<Queues>, options?: QueryOptions): Promise<WorkerInfo[]> {
+  workers(queue: QueueName<Queues>, options?: Omit<QueryOptions, "subject">): Promise<WorkerInfo[]> {
     return this.#run("workers", queue, options);
   }
 
@@ -476,12 +476,12 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   }
 
   /** The schedules of the queues that the caller may read. */
-  async schedules(options?: QueryOptions): Promise<ScheduleInfo[]> {
+  async schedules(options?: Omit<QueryOptions, "subject">): Promise<ScheduleInfo[]> {
     return (await this.#run<ScheduleInfo[]>("schedules", options)).map(revived);
   }
 
   /** The queues that the caller may read. A queue exists while it has a job, a worker or a schedule. */
-  queues(options?: QueryOptions): Promise<QueueInfo[]> {
+  queues(options?: Omit<QueryOptions, "subject">): Promise<QueueInfo[]> {
     return this.#run("queues", options);
   }
 
@@ -496,7 +496,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
   get<Queue extends QueueName<Queues>>(
     queue: Queue,
     id: string,
-    options?: QueryOptions,
+    options?: Omit<QueryOptions, "subject">,
   ): Promise<JobInfo<Queues[Queue], ResultOf<Returns, Queue>> | undefined> {
     return this.#run<JobInfo | undefined>("get", queue, id, options).then((job) => job && revived(job)) as never;
   }
@@ -514,7 +514,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
     queue: QueueName<Queues>,
     id: string,
     name: string,
-    options?: QueryOptions,
+    options?: Omit<QueryOptions, "subject">,
   ): Promise<Value | undefined> {
     const result = await this.#run<StepResult | undefined>("stepResult", queue, id, name, options);
     for (const { values, buffers } of result?.stream?.batches ?? []) revive(values, buffers);
@@ -605,7 +605,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    */
   async list<Queue extends QueueName<Queues>>(
     queue: Queue,
-    options: ListOptions & QueryOptions = {},
+    options: ListOptions & Omit<QueryOptions, "subject"> = {},
   ): Promise<JobPage<Queues[Queue], ResultOf<Returns, Queue>>> {
     const page = await this.#run<JobPage>("list", queue, copyOf(options));
     return { ...page, jobs: page.jobs.map(revived) } as never;
@@ -619,7 +619,7 @@ export class JobClient<Queues extends object = UntypedQueues, Returns extends ob
    * const { waiting, failed } = await app.jobs.counts("mail");
    * ```
    */
-  counts(queue: QueueName<Queues>, options?: QueryOptions): Promise<JobCounts> {
+  counts(queue: QueueName<Queues>, options?: Omit<QueryOptions, "subject">): Promise<JobCounts> {
     return this.#run("counts", queue, options);
   }
 

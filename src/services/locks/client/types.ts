@@ -178,7 +178,7 @@ export interface LockInfo {
 }
 
 /** Options of `query`. */
-export interface LockQueryOptions extends QueryOptions {
+export interface LockQueryOptions extends Omit<QueryOptions, "subject"> {
   /**
    * Does not ask clients whether they are using their cached locks, since asking makes them give those locks up. Cached
    * locks are then listed as held, with `isKept` and their first token, and requests waiting inside the caching client
