@@ -35,7 +35,7 @@ export interface ClientService {
   sessionUse(command: string, input: unknown, isUsersMachine: boolean): SessionUse | undefined;
   /** True for a command that the service's client sends and retries by itself. `close` does not wait for it. */
   isOwnCommand?(command: string): boolean;
-  /** True if the command releases something that its `session` holds. It is then exempt from `maxOutstanding`. */
+  /** True if the command releases something that its `session` holds. `maxOutstanding` then ignores it. */
   endsWork?(input: unknown): boolean;
   /** Whether a closing client still sends this service's calls, for as long as the session lasts. */
   readonly worksWhileClosing?: boolean;

@@ -12,6 +12,12 @@ export interface Scope {
   readonly release?: () => void;
   /** Set if the scope answers for the locks that are taken inside it without a callback. */
   readonly acquired?: (lock: TrackedLock) => void;
+  /** A handler and a step have their own. The callback of a lock shares those of its caller. */
+  writes?: ScopeWrites | undefined;
+}
+
+export interface ScopeWrites {
+  begin(): () => void;
 }
 
 export interface TrackedLock {
@@ -60,12 +66,22 @@ export function tracked<Lock extends TrackedLock | null>(request: Promise<Lock>)
   });
 }
 
+/**
+ * Keeps the calling step or handler from ending until `write` has settled. The write may call `onSent` before that, once
+ * it has given its last command to the session.
+ */
+export function asCallersWrite<Result>(write: (onSent?: () => void) => Promise<Result>): Promise<Result> {
+  const onSent = storage?.getStore()?.at(-1)?.writes?.begin();
+  return onSent === undefined ? write() : Promise.try(write, onSent).finally(onSent);
+}
+
 export function inScope<Result>(
   scope: Scope,
   callback: () => Result,
   outer: readonly Scope[] = currentScopes(),
 ): Result {
   storage ??= new (runtime.process?.getBuiltinModule?.("node:async_hooks")?.AsyncLocalStorage ?? SynchronousStorage)();
+  scope.writes ??= storage.getStore()?.at(-1)?.writes;
   return storage.run([...outer, scope], callback);
 }
 

@@ -1,9 +1,11 @@
 // Law: a client's writes to one key take effect in the order of its calls, whichever of them add jobs, and other writes
 // do not wait. The reference is a map, to which the calls are applied one by one.
+import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import { createChannels } from "../../../src/entry/channels.ts";
 import { openTest } from "../../../src/entry/testing.ts";
+import { MAX_EARLY_CALLS } from "../../../src/services/jobs/client/steps/journal-link.ts";
 import { Random } from "../../../src/testing/simulator/world/random.ts";
 import { rejection } from "../../harness/rejection.ts";
 import { SEED, sample } from "../../harness/seeds.ts";
@@ -23,8 +25,8 @@ const storedAt = async (app, key: string) => (await app.kv.get(key))?.value;
 const fill = (app, prefix: string) =>
   app.kv.transact({ writes: Array.from({ length: 1000 }, (_, n) => ({ key: `${prefix}!${n}`, value: "" })) });
 
-async function run(seed: number, hasLongDeletes = false): Promise<void> {
-  await using app = await openTest();
+/** With `own`, the calls are made by that job's handler, and some are `job.call`s or write the job's other records. */
+async function makeCalls(app, seed: number, hasLongDeletes: boolean, own?): Promise<void> {
   const random = new Random(seed);
   const model = new Map<string, number>();
   const calls: Promise<unknown>[] = [];
@@ -90,6 +92,27 @@ async function run(seed: number, hasLongDeletes = false): Promise<void> {
       abort.abort();
     },
   ];
+  const called = (command) => (input) => own.call(`${calls.length}`, command, input);
+  let sum = 0;
+  const addWith = (add) => expect(add({ name: "sum", by: 1 }), ++sum);
+  const usesOfJob = [
+    (key, value) => transaction(called(app.kv.transact), key, value),
+    (key, value) => transaction(called(app.kv.transact), key, value),
+    (key) => expect(called(app.kv.delete)(key), model.delete(key)),
+    () => addWith(called(app.machines.tally.add)),
+    () => addWith(app.machines.tally.add),
+    () => {
+      const { data } = job();
+      expect(
+        own.step(`${calls.length}`, () => data),
+        data,
+      );
+    },
+    // To await these would suspend the job, and a replay would repeat the writes outside its steps.
+    (_, value) => void own.child(`child ${value}`, "child", job().data),
+    (_, value) => void own.sleep(`sleep ${value}`, 0),
+  ];
+  if (own !== undefined) uses.push(...usesOfJob, ...usesOfJob.slice(0, 5));
   for (let round = 0; round < 6; round++) {
     for (let step = 1; step <= 12; step++) {
       random.pick(uses)(random.pick(KEYS), 1000 * (12 * round + step));
@@ -100,12 +123,30 @@ async function run(seed: number, hasLongDeletes = false): Promise<void> {
   }
 }
 
+async function run(seed: number, hasLongDeletes = false): Promise<void> {
+  await using app = await openTest();
+  await makeCalls(app, seed, hasLongDeletes);
+}
+
+async function runInHandler(seed: number): Promise<void> {
+  await using app = await openTest({ machines: [tally] });
+  const made = Promise.withResolvers<void>();
+  app.jobs.work("child", () => {});
+  app.jobs.work("caller", (job) => makeCalls(app, seed, false, job).then(made.resolve, made.reject));
+  await app.jobs.add("caller", 0);
+  await made.promise;
+}
+
 test("generated writes, commits and prefix deletes give what they give one by one", async () => {
   for (let seed = SEED; seed < SEED + sample(8, 40); seed++) await run(seed);
 });
 
 test("so do those with prefix deletes of several batches", async () => {
   for (let seed = SEED; seed < SEED + sample(1, 20); seed++) await run(seed, true);
+});
+
+test("so do those of a handler, among its job.calls, steps, children and sleeps", async () => {
+  for (let seed = SEED; seed < SEED + sample(4, 40); seed++) await runInHandler(seed);
 });
 
 /**
@@ -266,6 +307,120 @@ for (const [ending, end] of Object.entries({
       await app.jobs.result("write", id).then(look, look);
       assert.is(await seen.promise, "new");
     });
+
+/** Writes that take several commands, or wait for such a write, each with a test of its effect. */
+const LONG_WRITES = {
+  commit: [
+    (app) => app.commit({ writes: [{ key: "k", value: "" }], jobs: [{ queue: "q", data: LARGE.repeat(20) }] }),
+    async (app) => (await storedAt(app, "k")) === "",
+  ],
+  upload: [(app) => app.jobs.add("q", LARGE.repeat(20), { id: "j" }), (app) => app.jobs.get("q", "j")],
+  list: [
+    (app) =>
+      app.jobs.addMany(
+        "q",
+        Array.from({ length: 4000 }, (_, n) => ({ id: `${n}`, data: 0 })),
+      ),
+    (app) => app.jobs.get("q", "3999"),
+  ],
+  "add behind an upload": [
+    (app, outside) =>
+      Promise.all([outside(() => app.jobs.add("q", LARGE.repeat(20))), app.jobs.add("q", 0, { id: "j" })]),
+    (app) => app.jobs.get("q", "j"),
+  ],
+  delete: [(app) => app.kv.deletePrefix("p/"), async (app) => (await storedAt(app, "p/z")) === undefined],
+};
+/** Each starts the write without `await`. The job looks for its effect as soon as a crash would no longer repeat it. */
+const STARTERS = {
+  "a step's record": (_, job, write, look) => job.step("write", () => void write()).then(look),
+  "an inner step's record": (_, job, write, look) =>
+    job.step("outer", () => job.step("write", () => void write()).then(look)),
+  "a job's end": (_, __, write) => void write(),
+  "a job's end after a lock": (app, _, write) => app.locks.request("l", () => void write()),
+  "a job's commit": (_, job, write) => Promise.all([void write(), job.commit()]),
+  "a job's failure": (_, __, write) => Promise.all([void write(), Promise.reject(new Error("declined"))]),
+};
+
+for (const [starter, start] of Object.entries(STARTERS))
+  test(`${starter} follows the long writes that were started for it`, async () => {
+    for (const [name, [write, hasEffect]] of Object.entries(LONG_WRITES)) {
+      await using app = await openTest();
+      if (name === "delete") for (let n = 0; n < 5; n++) await fill(app, `p/${n}`);
+      await app.kv.put({ key: "p/z", value: "" });
+      const outside = AsyncLocalStorage.snapshot();
+      const seen = Promise.withResolvers();
+      const look = () => hasEffect(app).then(Boolean).then(seen.resolve);
+      app.jobs.work("write", (job) => start(app, job, () => write(app, outside), look), { onError() {} });
+      const { id } = await app.jobs.add("write", 0, { attempts: 1 });
+      await app.jobs.result("write", id).then(look, look);
+      assert.ok(await seen.promise, name);
+    }
+  });
+
+test("a step in which job.commit is not awaited is not recorded before that commit, or after its failure", async () => {
+  for (const [version, result, state] of [
+    [0, LARGE.repeat(20), "done"],
+    [7, LARGE.repeat(20), "failed"],
+    [7, "", "failed"],
+  ]) {
+    await using app = await openTest();
+    let isRecorded = false;
+    const request = { checks: [{ key: "k", version }], writes: [{ key: "k", value: "" }], result };
+    const handler = (job) => job.step("commit", () => void job.commit(request)).then(() => (isRecorded = true));
+    app.jobs.work("q", handler, { onError() {} });
+    const { id } = await app.jobs.add("q", 0, { attempts: 2, backoffMs: 0 });
+    await app.jobs.result("q", id).catch(() => {});
+    assert.equal([isRecorded, (await app.jobs.get("q", id)).state], [false, state]);
+  }
+});
+
+test("a job's long write holds up neither its other steps nor other jobs", async () => {
+  await using app = await openTest({ machines: [tally] });
+  const { add } = app.machines.tally;
+  const started = Promise.withResolvers<void>();
+  let upload: Promise<unknown>;
+  const steps = async (job) => [await job.step("a", () => 0), await job.call("b", add, { name: "a", by: 1 })];
+  app.jobs.work("other", steps);
+  app.jobs.work("slow", async (job) => {
+    upload = app.jobs.add("q", LARGE.repeat(50));
+    await steps(job).then(() => started.resolve());
+  });
+  const { id } = await app.jobs.add("slow", 0);
+  await started.promise;
+  const other = app.jobs.add("other", 0).then(({ id }) => app.jobs.result("other", id));
+  assert.is(await Promise.race([upload, other.then(() => "other")]), "other");
+  await app.jobs.result("slow", id);
+});
+
+test("a job.call behind its job's large record holds up no write to its key", async () => {
+  await using app = await openTest();
+  app.jobs.work("q", async (job) => {
+    const large = job.step("large", () => LARGE.repeat(50));
+    await new Promise(setImmediate);
+    const first = job.call("first", app.kv.increment, { key: "n" });
+    const second = app.kv.increment({ key: "n" });
+    const winner = await Promise.race([large.then(() => "large"), second.then(() => "second")]);
+    return [winner, (await first).value, (await second).value];
+  });
+  assert.equal(await app.jobs.result("q", (await app.jobs.add("q", 0)).id), ["second", 1, 2]);
+});
+
+test("the job.calls of many jobs keep their order, and leave the client free for other calls", async () => {
+  await using app = await openTest();
+  const counts = Array.from({ length: MAX_EARLY_CALLS + 3 }, (_, n) => n + 1);
+  const jobs = Array.from({ length: Math.ceil(1100 / MAX_EARLY_CALLS) }, () => ({ data: 0 }));
+  const allBegun = Promise.withResolvers<void>();
+  let begun = 0;
+  const handler = async (job) => {
+    if (++begun === jobs.length) allBegun.resolve();
+    await allBegun.promise;
+    const calls = counts.map((n) => job.call(`${n}`, app.kv.increment, { key: job.id }));
+    await app.kv.put({ key: "other", value: "" });
+    return (await Promise.all(calls)).map(({ value }) => value);
+  };
+  app.jobs.work("q", handler, { concurrency: jobs.length });
+  for (const { id } of await app.jobs.addMany("q", jobs)) assert.equal(await app.jobs.result("q", id), counts);
+});
 
 test("a release that waits for a write holds up no other lock's request and no other key", async () => {
   await using app = await openTest();

@@ -180,9 +180,11 @@ export class Attempt implements AttemptControl {
       // A caller that awaits the result, and the next job with the same key, must see the handler's writes.
       const written = owner.connection.core.queue?.written();
       const rest = (commits ?? written) === undefined ? steps : Promise.all([steps, commits, written]);
+      const sent = this.locks.writes.sent(owner.connection);
       // Whatever still runs may change the result.
-      const returned = (rest ?? this.#run.link?.sending) === undefined ? result : copyOf(result);
+      const returned = (rest ?? sent ?? this.#run.link?.sending) === undefined ? result : copyOf(result);
       if (rest !== undefined) await rest;
+      if (sent !== undefined) await this.#outsideTimeLimit(sent);
       if (this.#state === "stopping") await new Promise<void>((resolve) => this.#run.stop(resolve));
       this.#run.succeed();
       // A child that the handler has not awaited is still added.
@@ -207,9 +209,18 @@ export class Attempt implements AttemptControl {
       if (this.isLive && this.#isLast(isPermanent(error))) this.#run.link?.flushChildren();
       // A write that the handler has left behind must not land after those of the next attempt.
       const written = owner.connection.core.queue?.written();
-      return this.#run.stop(written === undefined ? report : () => void written.then(report));
+      const sent = this.locks.writes.sent(owner.connection);
+      if ((written ?? sent) === undefined) return this.#run.stop(report);
+      return this.#run.stop(() => void Promise.all([written, sent && this.#outsideTimeLimit(sent)]).then(report));
     }
     this.#vacate(false);
+  }
+
+  /** The handler has kept its limit, and each of its writes has its own. */
+  async #outsideTimeLimit(sent: Promise<unknown>): Promise<void> {
+    this.stopTimeLimit();
+    await sent;
+    if (this.#state !== "ended") this.restartTimeLimit();
   }
 
   #openJournal(): void {

@@ -19,6 +19,7 @@ import {
   writeQueueOf,
 } from "../../../kernel/client/write-queue.ts";
 import { hasCode, ViewstampError } from "../../../kernel/protocol/errors.ts";
+import { asCallersWrite } from "../../common/scopes.ts";
 import { type TracedWork, tracing } from "../../common/tracing.ts";
 import type { Added } from "../machine/calls.ts";
 import { MAX_BATCH, MAX_NAME_LENGTH } from "../machine/limits.ts";
@@ -42,6 +43,8 @@ interface Call {
   readonly bytes: number;
   readonly endsAt: number;
   readonly inTrace: TracedWork["within"] | undefined;
+  /** Called when the call leaves this queue. */
+  readonly onLeave: (() => void) | undefined;
   readonly resolve: (value: never) => void;
   readonly reject: (error: unknown) => void;
   /** Stops watching the call's own signal and time limit. Set once the call has had to wait. */
@@ -89,7 +92,7 @@ export class CallQueue {
     bytes = 0,
     queue?: string,
   ): Promise<Result> {
-    return this.#inTurn("write", send, keptCopyOf(options), bytes, queue);
+    return asCallersWrite((onSent) => this.#inTurn("write", send, keptCopyOf(options), bytes, queue, onSent));
   }
 
   /** As `call`, but `close` waits for this call only if it is part of an accepted write. */
@@ -99,7 +102,7 @@ export class CallQueue {
     queue?: string,
     order?: Order,
   ): Promise<Result> {
-    return this.#inTurn("read", send, keptCopyOf(options), 0, queue, order);
+    return this.#inTurn("read", send, keptCopyOf(options), 0, queue, undefined, order);
   }
 
   /**
@@ -112,17 +115,18 @@ export class CallQueue {
     isLong: () => boolean = always,
   ): Promise<Result> {
     this.#checkOpen(options);
-    const begin = (first: CallOptions, turn: Turn): Promise<Result> => {
-      if (!isLong()) turn.end();
-      return this.#enqueue("write", (left: CallOptions) => send(left, turn), first, bytes);
-    };
     const lanes = queues.flatMap((queue) => [`write ${queue}`, `read ${queue}`]);
-    return this.#order.run({
-      order: { ...order, lanes, followsAll: true },
-      options,
-      bytes,
-      isWrite: true,
-      send: begin,
+    return asCallersWrite((onSent) => {
+      const begin = (first: CallOptions, turn: Turn): Promise<Result> => {
+        if (!isLong()) turn.end();
+        const end = (): void => {
+          turn.end();
+          onSent?.();
+        };
+        return this.#enqueue("write", (left: CallOptions) => send(left, { ...turn, end }), first, bytes);
+      };
+      const declared = { ...order, lanes, followsAll: true };
+      return this.#order.run({ order: declared, options, bytes, isWrite: true, send: begin });
     });
   }
 
@@ -146,7 +150,7 @@ export class CallQueue {
       );
     // A traced add has a span of its own, under that of its caller, so we do not merge it.
     const canMerge = options.signal === undefined && options.timeoutMs === undefined && job.trace === undefined;
-    return this.#inTurn("write", { queue, job, canMerge }, options, bytes, queue);
+    return asCallersWrite((onSent) => this.#inTurn("write", { queue, job, canMerge }, options, bytes, queue, onSent));
   }
 
   flush(): void {
@@ -177,18 +181,19 @@ export class CallQueue {
     options: CallOptions,
     bytes: number,
     queue: unknown,
+    onSent: Call["onLeave"],
     declared?: Order,
   ): Promise<Result> {
     try {
       if (typeof request === "function" || !request.canMerge) checkQueryOptions(options);
-      if (this.#order.isEmpty) return this.#enqueue(kind, request, options, bytes);
+      if (this.#order.isEmpty) return this.#enqueue(kind, request, options, bytes, onSent);
       this.#checkOpen(options);
       const isWrite = kind === "write" || isAccepted(options);
       // A read waits for a reserved queue, but passes a single command that is displaced.
       const lanes = typeof queue !== "string" ? [] : [isWrite ? `write ${queue}` : `read ${queue}`];
       const send = (left: CallOptions, turn: Turn): Promise<Result> => {
         turn.end();
-        return this.#enqueue(kind, request, left, bytes);
+        return this.#enqueue(kind, request, left, bytes, onSent);
       };
       const order: Order = { ...declared, lanes, followsAll: isWrite, group: this };
       return this.#order.run({ order, options, bytes, isWrite, send });
@@ -208,6 +213,7 @@ export class CallQueue {
     request: Call["request"],
     options: CallOptions,
     bytes: number,
+    onLeave?: Call["onLeave"],
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
       const { core, timers, timeoutMs } = this.#connection;
@@ -228,6 +234,7 @@ export class CallQueue {
         bytes,
         inTrace,
         endsAt: timers.now() + (options.timeoutMs ?? timeoutMs),
+        onLeave,
         resolve,
         reject,
         unwatch: undefined,
@@ -325,6 +332,7 @@ export class CallQueue {
     this.#waiting.delete(call);
     this.#waitingBytes -= call.bytes;
     call.unwatch?.();
+    call.onLeave?.();
     return call;
   }
 

@@ -158,7 +158,7 @@ export interface JobRun<Data = unknown, Queues extends object = any, Returns ext
   ): Promise<ResultOf<Returns, Queue>>;
   /**
    * Applies the writes, adds the jobs and ends this job as done, in one transaction. The call first waits for the job's
-   * running steps.
+   * running steps and unsent writes, and later calls may pass it meanwhile.
    *
    * If the new jobs do not fit into the quota, the call waits for free quota while the job stays `running`, and the
    * job's time limit starts again after the wait. The call rejects with `QuotaExceeded` after five minutes, or at once
@@ -210,7 +210,8 @@ export interface JobRun<Data = unknown, Queues extends object = any, Returns ext
  * **Steps that the handler does not await.** A job ends only when its steps have ended. If a step throws and nothing
  * has used its promise, the attempt fails with that error. A step that loses a race keeps running, and its error does
  * not fail the job. The worker gives such a step its `timeLimitMs`, or else five minutes, and then goes on without it.
- * A step whose promise nothing has used gets no such limit.
+ * A step whose promise nothing has used gets no such limit. A step or a job also ends only when the uploads, jobs and
+ * prefix deletes that it has started are sent.
  *
  * **Parallel branches.** If a promise that is not a step or a wait wins a `Promise.race`, the job is not suspended
  * until the losing step has ended. When the worker ends an attempt, as at a cancel, an `async` branch that nothing
@@ -300,6 +301,8 @@ export type DurableJob<Data = unknown, Queues extends object = any, Returns exte
    * A step that runs a command of your machine, or of `kv`, and stores its reply in the same transaction. The command
    * therefore takes effect exactly once. Pass the client's method itself. `deletePrefix` and `forgetFences` do not
    * work, because they send several commands.
+   *
+   * The command takes its place among the client's writes at once, except after a burst of over 100 in one job.
    *
    * The worker's connection sends the command, and needs the command's rights as well as the queue's. `ctx.subject` is
    * the worker's, unless a worker with every right passes `subject`.

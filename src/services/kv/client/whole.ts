@@ -17,6 +17,7 @@ import type { Guess } from "../../../kernel/client/session/members.ts";
 import { GUESS, guessOf, type StoredQuery } from "../../../kernel/client/store.ts";
 import { type Turn, writeQueueOf } from "../../../kernel/client/write-queue.ts";
 import { ViewstampError } from "../../../kernel/protocol/errors.ts";
+import { asCallersWrite } from "../../common/scopes.ts";
 import type { KvDeleted } from "../calls.ts";
 import { type KvList, type KvPage, MAX_PAGE_ENTRIES } from "../pages.ts";
 import { entryBytes, type KvEntry } from "../values.ts";
@@ -66,7 +67,8 @@ export function wholeCalls(
             return call(prefix, step === 0 ? first : left());
           });
         const order = { prefix, group };
-        return writeQueueOf(core).run({ order, options: left()!, bytes: prefix.length, isWrite: true, send });
+        const queued = { order, options: left()!, bytes: prefix.length, isWrite: true, send };
+        return asCallersWrite(() => writeQueueOf(core).run(queued));
       });
     return async (prefix, given = {}) => {
       // The schema refuses these, before the call takes a place.

@@ -6,6 +6,7 @@ import { type AsyncContext, currentScopes, type Scope } from "../../../common/sc
 import type { JournalRecord } from "../../machine/workers/reports.ts";
 import type { AttemptControl } from "../attempt-control.ts";
 import { TIMEOUTS } from "../timeouts.ts";
+import type { UnsentWrites } from "../unsent-writes.ts";
 import { revive } from "../values.ts";
 import type { DataChanges } from "./changes/data-changes.ts";
 import { WatchedPromise } from "./races.ts";
@@ -35,8 +36,9 @@ export interface TryScope extends Scope {
   readonly attempt: AttemptControl;
   readonly name: string;
   readonly nestedNames: string[];
-  /** The promises of the steps directly inside it. */
+  /** The promises of the steps and commits directly inside it. */
   readonly steps: WatchedPromise<unknown>[];
+  readonly writes: UnsentWrites;
   /** Set once the try has exceeded its own time limit. */
   timeout?: Error;
 }

@@ -3,10 +3,12 @@
  * @module
  */
 import { nextOrder, type Scope, type TrackedLock } from "../../../common/scopes.ts";
+import { UnsentWrites } from "../unsent-writes.ts";
 
 export class HandlerLocks implements Scope {
   readonly order: number = nextOrder();
   readonly isOpen: boolean;
+  readonly writes: UnsentWrites = new UnsentWrites();
   #locks: TrackedLock[] = [];
   #sweepAt = 0;
 

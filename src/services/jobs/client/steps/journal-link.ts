@@ -1,6 +1,7 @@
 /**
  * Keeps a run in step with its job's journal. One command is under way at a time, so the records that gather meanwhile
- * share the next, and the run receives every record once and in order.
+ * share the next, and the run receives every record once and in order. Only a `job.call` is sent ahead of its turn, or
+ * the client's later writes would overtake it.
  * @module
  */
 
@@ -17,6 +18,12 @@ import { hasParts, isLargeRecord, LargeRecords } from "./large-records.ts";
 import type { PendingCommand } from "./machine-call.ts";
 import { MICROTASK } from "./microtask.ts";
 import { retryForQuota } from "./quota-wait.ts";
+
+/**
+ * So many `job.call`s of one job go to the session as they are made. Further ones go singly, because the client's other
+ * calls would otherwise wait behind a job's thousands.
+ */
+export const MAX_EARLY_CALLS = 100;
 
 export interface JournalReader {
   received(record: JournalRecord): void;
@@ -44,6 +51,9 @@ export class JournalLink {
   #children: "together" | "singly" | "regardless" = "together";
   /** The ids that this run has given to children. */
   #childIds: Set<string> | undefined;
+  /** How many `job.call`s the link has yet to handle, and whether one of them was not sent early. */
+  #calls = 0;
+  #hasLateCall = false;
   #knownLength = 0;
   /** When the first open record ends by itself, by this process's clock. */
   #dueAt = Infinity;
@@ -81,8 +91,11 @@ export class JournalLink {
   }
 
   call(step: Omit<RecordInput, "kind">, command: PendingCommand): void {
+    const record: RecordInput = { ...step, kind: "step" };
+    this.#hasLateCall = ++this.#calls > MAX_EARLY_CALLS || (this.#hasLateCall && this.#calls > 1);
+    if (!this.#hasLateCall && this.#attempt.holdsJob) command.sendEarly(this.#inputOf([record]), !this.#sending);
     // The size keeps it out of every batch.
-    this.#unsent.push({ record: { ...step, kind: "step" }, bytes: Infinity, command });
+    this.#unsent.push({ record, bytes: Infinity, command });
     this.#sending ??= this.#send();
   }
 
@@ -197,6 +210,7 @@ export class JournalLink {
         else for (const { name } of records) this.#reader.refused(name, error);
       } finally {
         large?.release();
+        if (command !== undefined) this.#calls--;
       }
       this.#reader.changed();
     } while (this.#hasMore && this.#attempt.holdsJob);

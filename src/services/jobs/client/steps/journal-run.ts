@@ -124,7 +124,7 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
   }
 
   async commit<Result>(send: () => Promise<Result>): Promise<Result> {
-    const { owner, taken, stragglers } = this.#attempt;
+    const { owner, taken, stragglers, locks } = this.#attempt;
     const scopes = scopesOf(this.#attempt);
     if (!this.#admits(scopes)) return never();
     if (!scopes.some(isTry) && !this.#mayGoOn()) {
@@ -132,8 +132,10 @@ export class JournalRun extends Run implements StepRun, JournalReader, TryOwner 
       throw this.#fenced();
     }
     return this.#busyWith(async () => {
+      const sent = [locks, ...scopes.filter(isTry)].flatMap(({ writes }) => writes.sent(owner.connection) ?? []);
       const steps = this.#stepsEnded(scopes);
       if (steps !== undefined) await steps;
+      if (sent.length > 0) await Promise.all(sent);
       // The commit frees the job's key.
       const late = stragglers.ended(() => taken.key !== undefined);
       if (late !== undefined) await late;

@@ -12,6 +12,7 @@ import type { AttemptControl } from "../attempt-control.ts";
 import { PermanentError, RetryAfter } from "../failures.ts";
 import { harmless } from "../stray-rejections.ts";
 import { TIMEOUTS } from "../timeouts.ts";
+import { UnsentWrites } from "../unsent-writes.ts";
 import type { DataChanges } from "./changes/data-changes.ts";
 import { type Call, hasLost, isNested, isTry, type TryResult, type TryScope } from "./delivery.ts";
 import type { JournalLink } from "./journal-link.ts";
@@ -268,7 +269,7 @@ export class StepTries {
 }
 
 export function newTryScope(attempt: AttemptControl, name: string): TryScope {
-  return { order: nextOrder(), isOpen: true, attempt, name, nestedNames: [], steps: [] };
+  return { order: nextOrder(), isOpen: true, attempt, name, nestedNames: [], steps: [], writes: new UnsentWrites() };
 }
 
 /**
@@ -291,8 +292,15 @@ export function runTry(
   };
   const threw = (error: unknown): void => end({ error });
   const returned = (value: unknown): void => {
-    if (scope.steps.length === 0) end({ value });
-    else Promise.all(scope.steps.filter(({ isUsed }) => !isUsed)).then(() => end({ value }), threw);
+    if (scope.steps.length === 0) endAfterWrites(value);
+    else Promise.all(scope.steps.filter(({ isUsed }) => !isUsed)).then(() => endAfterWrites(value), threw);
+  };
+  const endAfterWrites = (value: unknown): void => {
+    const sent = scope.writes.sent(scope.attempt.owner.connection);
+    if (sent === undefined) return end({ value });
+    // The function has kept its limit, and each write has its own.
+    limit?.release();
+    void sent.then(() => end({ value }));
   };
   try {
     // Released callbacks may have optional parameters, so only one with a time limit gets an argument.
