@@ -1,5 +1,5 @@
 // The law: among keys of one shape, a scan with a mistyped bound throws, or gives the rows of the bound that was meant.
-// A bound that has the shape of a stored key never throws, whatever else the table holds.
+// The end of a scan may be longer than the stored keys, as in a table of folders that has no files at the moment.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -54,6 +54,30 @@ test("a table that mixes shapes on purpose keeps working, also while it lacks on
   assert.equal(keysOf(paths.prefix([], { after: ["b", "c"] })), [["d"]]);
   assert.equal(keysOf(paths.between(["a"], ["b"])), [["a"], ["b"]]);
   assert.equal(keysOf(orders.by(({ buyer }) => [buyer ?? 0], [0])), []);
+});
+
+test("the ends of a scan may be longer than the stored keys", () => {
+  assert.equal(keysOf(tableOf(["a"], ["b"]).between(["a", "a"], ["a", "z"])), []);
+  assert.equal(keysOf(posts.entries(["a", 6, 3, ""])), [["b", 1, 4]]);
+  refuses(() => posts.entries(["a", "6", 3, ""]), /start/);
+  refuses(() => orders.by(byBuyer, [], { from: ["ada", 200n, 2] }), /^the option from of by/);
+
+  const random = new SeededRandom(SEED);
+  const below = (limit: number) => Math.floor(random.next() * limit);
+  const path = (length: number) => Array.from({ length }, () => "abc"[below(3)]);
+  for (let left = sample(200, 10_000); left > 0; left--) {
+    const table = tableOf(...Array.from({ length: below(6) }, () => path(1 + below(3))));
+    // Each part is one letter, so paths have the order of their texts. No stored key continues `high`.
+    const [low, high] = [path(1 + below(4)), path(3 + below(2))];
+    const [all, from, to] = [keysOf(table), low.join(), high.join()];
+    const fromLow = all.filter((key) => key.join() >= from);
+    assert.equal(keysOf(table.entries(low)), fromLow);
+    assert.equal(keysOf(table.reversed(high)), all.filter((key) => key.join() <= to).reverse());
+    assert.equal(
+      keysOf(table.between(low, high)),
+      fromLow.filter((key) => key.join() <= to),
+    );
+  }
 });
 
 test("a generated mistake throws or changes no result", () => {

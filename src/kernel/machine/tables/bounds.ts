@@ -7,7 +7,7 @@
 import { type Key, type KeyPart, shapeOf } from "./keys.ts";
 import type { Direction, Rows } from "./rows.ts";
 
-/** A `cursor` is a whole key, an `end` is a key or a prefix of one, and `parts` is a prefix that keys must match. */
+/** A `cursor` is a whole key, an `end` may have any length, and `parts` is a prefix that keys must match. */
 export type BoundKind = "cursor" | "end" | "parts";
 
 const TYPE_NAMES: Readonly<Record<string, string>> = { s: "string", n: "number", b: "bigint" };
@@ -24,6 +24,8 @@ export function checkBound(rows: Rows, bound: Key, kind: BoundKind, what: string
   const { shape } = rows;
   if (shape === undefined || shape.startsWith(given)) return;
   const at = [...given].findIndex((type, index) => type !== shape[index]);
+  // An end may continue a key: it lies just after that key, where longer keys may come and go.
+  if (kind === "end" && shape[at] === ".") return;
   const shared = bound.slice(0, at);
   if (kind === "parts") {
     // A value of another type may mean "none". Refuse it only if it would match after conversion, like "2" for 2.
