@@ -2,25 +2,25 @@
 // The producer and the worker share this process, each with its own connection unless a row says "one client". BullMQ
 // always needs several, and has groups only in its paid edition. It is installed in a temporary folder.
 //
-//   --redis=redis-server   the program to run
-//   --seconds=2            the length of a turn
-//   --rounds=5             the turns of each product for each row; the figures are their medians
-//   --rows=REGEXP          only the rows whose names match
-//   --only=viewstamp       leave out BullMQ
+//   --redis=redis-server      the program to run
+//   --seconds=2               the length of a turn
+//   --rounds=5                the turns of each product for each row; the figures are their medians
+//   --rows=REGEXP             only the rows whose names match
+//   --backlogs=10000,100000   the waiting jobs. Each number has servers of its own, and all take turns.
+//   --only=viewstamp          leave out BullMQ
 import { spawn } from "node:child_process";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { columns } from "../../src/cli/output/table.ts";
 import { RETAINED_JOBS } from "../../src/services/jobs/machine/limits.ts";
 import { freePorts } from "../harness/ports.ts";
 import { Project } from "../package/project.ts";
 import { startNodes } from "../services/jobs/processes.ts";
-import { quantile } from "./rates.ts";
+import { cells, inTurn, median, quantile } from "./rates.ts";
 import { cpuMs } from "./resources.ts";
-import { bundle } from "./servers.ts";
+import { bundle, newDirectory, printTable } from "./servers.ts";
 
 const { values: options } = parseArgs({
   options: {
@@ -28,6 +28,7 @@ const { values: options } = parseArgs({
     seconds: { type: "string", default: "2" },
     rounds: { type: "string", default: "5" },
     rows: { type: "string", default: "" },
+    backlogs: { type: "string", default: "10000,100000" },
     only: { type: "string" },
   },
 });
@@ -35,6 +36,8 @@ const PACKAGES = ["bullmq@6.9.14", "ioredis@6.2.0"];
 const IN_FLIGHT = 64;
 const data = { text: "x".repeat(100) };
 const isWanted = (row: string) => new RegExp(options.rows).test(row);
+const cli = bundle("src/cli/main.ts");
+const { connectJobs } = await import(bundle("src/entry/jobs.ts"));
 let lastId = 0;
 
 interface Product extends AsyncDisposable {
@@ -52,8 +55,7 @@ interface Product extends AsyncDisposable {
 }
 
 async function viewstamp(): Promise<Product> {
-  const { connectJobs } = await import(bundle("src/entry/jobs.ts"));
-  const nodes = await startNodes(["node"]);
+  const nodes = await startNodes(["node"], [], cli);
   const [producer, consumer] = [await connectJobs({ cluster: nodes.urls }), await connectJobs({ cluster: nodes.urls })];
   const add = (queue: string, group?: string) => producer.add(queue, data, { id: `j${++lastId}`, group });
   return {
@@ -70,14 +72,17 @@ async function viewstamp(): Promise<Product> {
   };
 }
 
-async function bullmq(): Promise<Product> {
+function installBullmq() {
   const project = new Project();
   project.write({ "package.json": {} });
   project.install(...PACKAGES);
-  const { Queue, QueueEvents, Worker } = createRequire(join(project.folder, "package.json"))("bullmq");
+  return createRequire(join(project.folder, "package.json"))("bullmq");
+}
+
+async function bullmq({ Queue, QueueEvents, Worker }): Promise<Product> {
   const connection = { host: "127.0.0.1", port: (await freePorts(1))[0] };
   const settings = `--bind 127.0.0.1 --port ${connection.port} --appendonly yes --appendfsync always`.split(" ");
-  const redis = spawn(options.redis, [...settings, "--save", "", "--dir", project.folder]);
+  const redis = spawn(options.redis, [...settings, "--save", "", "--dir", newDirectory()]);
   process.on("exit", () => redis.kill("SIGKILL"));
   let version = "";
   for await (const line of createInterface({ input: redis.stdout })) {
@@ -158,36 +163,58 @@ async function turn(product: Product, load: Load, ms: number): Promise<number[]>
   return [perSecond, quantile(sorted, 0.5), quantile(sorted, 0.99), ...cpuPerJob];
 }
 
-async function measure(what: string, products: readonly Product[], load: Load): Promise<string[][]> {
-  if (!isWanted(what)) return [];
+/** The products of a row, of which the first is the yardstick. */
+type Row = readonly [what: string, products: readonly Product[]];
+
+/** All products of all these rows take turns. */
+async function measure(load: Load, ...rows: Row[]): Promise<string[][]> {
   const turnMs = 1000 * Number(options.seconds);
-  for (const product of products) await turn(product, load, 2 * turnMs);
-  const turns = products.map((): number[][] => []);
+  const turns = new Map(rows.flatMap(([, products]) => products.map((product) => [product, [] as number[][]])));
+  for (const product of turns.keys()) await turn(product, load, 2 * turnMs);
   for (let round = 0; round < Number(options.rounds); round++)
-    for (const [index, product] of products.entries()) turns[index]!.push(await turn(product, load, turnMs));
-  return turns.map((own, index) => {
-    const medians = [0, 2, 2, 0, 0].map((digits, figure) => {
-      const sorted = own.map((figures) => figures[figure]!).sort((a, b) => a - b);
-      return Number.isNaN(sorted[0]) ? "" : quantile(sorted, 0.5).toFixed(digits);
+    for (const [product, own] of inTurn([...turns], round)) own.push(await turn(product, load, turnMs));
+  const column = (product: Product, figure: number) => turns.get(product)!.map((figures) => figures[figure]!);
+  return rows.flatMap(([what, products]) => {
+    const rates = products.map((product) => column(product, 0));
+    return products.map((product, index) => {
+      const medians = [2, 2, 0, 0].map((digits, n) => median(column(product, n + 1)).toFixed(digits));
+      return [what, product.name, cells(rates, "more")[index]!, ...medians.map((text) => text.replace("NaN", ""))];
     });
-    return [what, products[index]!.name, ...medians];
   });
 }
 
-await using ours = await viewstamp();
-await using theirs = options.only === "viewstamp" ? undefined : await bullmq();
-const products = theirs === undefined ? [ours] : [ours, theirs];
+const library = options.only === "viewstamp" ? undefined : installBullmq();
+
+async function startProducts(stack: AsyncDisposableStack): Promise<Product[]> {
+  const ours = stack.use(await viewstamp());
+  return library === undefined ? [ours] : [ours, stack.use(await bullmq(library))];
+}
+
 const rows = [["work", "product", "jobs/s", "median ms", "p99 ms", "servers' CPU µs/job", "client's CPU µs/job"]];
-for (const inFlight of [IN_FLIGHT, 1])
-  rows.push(...(await measure(`add to done, ${inFlight} in flight`, products, addToDone(inFlight))));
-rows.push(...(await measure("add to done, 1 in flight, one client", products, addToDone(1, true))));
-let waiting = 0;
-for (const wanted of [10_000, 100_000].filter((count) => isWanted(`${count} waiting`))) {
-  for (; waiting < wanted; waiting += 500)
-    for (const product of products) await Promise.all(Array.from({ length: 500 }, () => product.add("backlog")));
-  rows.push(...(await measure(`${wanted} waiting`, products, underBacklog)));
+const loads = Object.entries({
+  [`add to done, ${IN_FLIGHT} in flight`]: addToDone(IN_FLIGHT),
+  "add to done, 1 in flight": addToDone(1),
+  "add to done, 1 in flight, one client": addToDone(1, true),
+}).filter(([what]) => isWanted(what));
+if (loads.length > 0) {
+  await using stack = new AsyncDisposableStack();
+  const products = await startProducts(stack);
+  for (const [what, load] of loads) rows.push(...(await measure(load, [what, products])));
+}
+if (isWanted("backlog")) {
+  await using stack = new AsyncDisposableStack();
+  const backlogs: Row[] = [];
+  for (const count of options.backlogs.split(",").map(Number)) {
+    const products = await startProducts(stack);
+    for (const product of products)
+      for (let waiting = 0; waiting < count; waiting += 500)
+        await Promise.all(Array.from({ length: 500 }, () => product.add("backlog")));
+    backlogs.push([`backlog of ${count}`, products]);
+  }
+  rows.push(...(await measure(underBacklog, ...backlogs)));
 }
 if (isWanted("groups")) {
+  await using ours = await viewstamp();
   // The two queues take turns, as the products do in the other rows.
   const grouped: Product[] = [];
   for (const groups of [10, 10_000]) {
@@ -200,6 +227,6 @@ if (isWanted("groups")) {
       work: (_, ...rest) => ours.work(name, ...rest),
     });
   }
-  rows.push(...(await measure("20000 waiting in groups", grouped, underBacklog)));
+  rows.push(...(await measure(underBacklog, ["20000 waiting in groups", grouped])));
 }
-console.log(columns(rows).join("\n"));
+printTable("In brackets: the rate of the work's first product divided by this one's.", rows);

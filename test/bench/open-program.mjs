@@ -1,7 +1,7 @@
 // The application of open.ts. It measures its start or, given the port of a Redis, takes turns with that.
 import { mkdtempSync } from "node:fs";
 
-const [redisPort] = process.argv.slice(2);
+const [redisPort, roundCount, turnMs] = process.argv.slice(2);
 const value = "x".repeat(100);
 const bare = process.memoryUsage().rss;
 const addedMiB = () => (process.memoryUsage().rss - bare) / 2 ** 20;
@@ -12,7 +12,7 @@ async function timed(work) {
 }
 
 async function perSecond(put, inFlight) {
-  const end = performance.now() + 1500;
+  const end = performance.now() + Number(turnMs);
   let count = 0;
   const loop = async () => {
     while (performance.now() < end) await put(`key-${count++ % 1000}`);
@@ -32,7 +32,7 @@ if (redisPort === undefined) {
   );
 } else {
   const redis = new (await import("ioredis")).Redis({ host: "127.0.0.1", port: Number(redisPort) });
-  const rounds = Array.from({ length: 6 }, () => ({}));
+  const rounds = Array.from({ length: 1 + Number(roundCount) }, () => ({}));
   for (const round of rounds) {
     for (const inFlight of [64, 1]) {
       const [ours, theirs] = [

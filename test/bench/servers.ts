@@ -1,12 +1,13 @@
 // Server processes for the benchmarks that run viewstamp as users do: from a bundle. Linux only.
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, symlinkSync } from "node:fs";
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { buildSync } from "esbuild";
 import { freePorts } from "../harness/ports.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { root } from "../runtimes.ts";
 
 const IDS = ["a", "b", "c"];
@@ -49,7 +50,11 @@ export function startServer([program, ...args]: readonly string[], cwd = newDire
   closeSync(log);
   running.add(child);
   directories.set(child, cwd);
-  return child.on("exit", () => running.delete(child));
+  return child.on("exit", (code) => {
+    running.delete(child);
+    // The directory is deleted when this process ends.
+    if (code) console.error(`${child.spawnargs.join(" ")} has ended:\n${readFileSync(join(cwd, "log"), "utf8")}`);
+  });
 }
 
 export const directoryOf = (server: ChildProcess): string => directories.get(server)!;
@@ -58,17 +63,22 @@ export async function stopServers(servers: readonly ChildProcess[]): Promise<voi
   await Promise.all(servers.map((child) => running.has(child) && child.kill("SIGKILL") && once(child, "exit")));
 }
 
-/** Starts three nodes. `program` is Node's arguments up to and including the CLI's bundle. */
-export async function startViewstamp(program: readonly string[], flags: readonly string[] = [], ipc = false) {
+/** Starts three nodes. `program` is the runtime's arguments up to and including the CLI's file. */
+export async function startViewstamp(
+  program: readonly string[],
+  flags: readonly string[] = [],
+  ipc = false,
+  runtime: readonly string[] = [process.execPath],
+) {
   const urls = (await freePorts(IDS.length)).map((port) => `ws://127.0.0.1:${port}`);
   const cluster = IDS.map((id, index) => `${id}=${urls[index]}`).join(",");
-  const serve = [process.execPath, ...program, "serve", "--cluster", cluster, "--data", "data", ...flags];
+  const serve = [...runtime, ...program, "serve", "--cluster", cluster, "--data", "data", ...flags];
   return { urls, servers: IDS.map((id) => startServer([...serve, "--id", id], newDirectory(), ipc)) };
 }
 
-/** Repeats `attempt` until it succeeds, for up to a minute. */
+/** Repeats `attempt` until it succeeds, or until only a hang explains its failures. */
 export async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
-  for (const until = performance.now() + 60_000; ; await sleep(50)) {
+  for (const until = performance.now() + HANG_MS; ; await sleep(50)) {
     try {
       return await attempt();
     } catch (error) {

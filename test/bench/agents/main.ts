@@ -4,6 +4,7 @@
 //
 //   --tables=streams,memory,link
 //   --rounds=3          the turns of each product; the figures are their medians
+//   --values=10000      the values of each of viewstamp's jobs
 //   --dbos-values=100   the values of each of DBOS's jobs, since 10,000 take it many minutes
 //   --mbits=50          the rate of each link
 import { type ChildProcess, spawn } from "node:child_process";
@@ -16,7 +17,7 @@ import { applications, buildCurrent } from "../../memory/backlog.ts";
 import { Project } from "../../package/project.ts";
 import { root } from "../../runtimes.ts";
 import { startPostgres } from "../../services/locks/recipes/postgres.ts";
-import { quantile } from "../rates.ts";
+import { inTurn, median, shown } from "../rates.ts";
 import { newDirectory, printTable, startServer, startViewstamp, stopServers } from "../servers.ts";
 import { slowHosts } from "./network.ts";
 
@@ -24,6 +25,7 @@ const { values: options } = parseArgs({
   options: {
     tables: { type: "string", default: "streams,memory,link" },
     rounds: { type: "string", default: "3" },
+    values: { type: "string", default: "10000" },
     "dbos-values": { type: "string", default: "100" },
     mbits: { type: "string", default: "50" },
   },
@@ -31,7 +33,7 @@ const { values: options } = parseArgs({
 const DBOS = "@dbos-inc/dbos-sdk@5.3.0";
 const JOBS = 100;
 const KEPT_JOBS = 500;
-const VALUES = 10_000;
+const VALUES = Number(options.values);
 const FIRST_VALUES_PER_TURN = 15;
 
 const TABLES = { streams, memory, link };
@@ -62,8 +64,6 @@ async function ask(child: ChildProcess, action: string, input: object = {}) {
   return (await once(child, "message"))[0];
 }
 
-const sorted = (values: number[]) => values.toSorted((a, b) => a - b);
-const median = (values: number[]) => quantile(sorted(values), 0.5);
 const whole = (value: number) => Math.round(value).toLocaleString("en-US");
 const seconds = (ms: number) => (ms / 1000).toFixed(1);
 
@@ -79,7 +79,7 @@ async function streams(): Promise<void> {
     const child = await startApplication(settings);
     await ask(child, "finish", { count: JOBS, values: Math.ceil(values / 5) });
     await ask(child, "firstValues", { count: 5 });
-    return { name, values, child, finishMs: [] as number[], firstMs: [] as number[] };
+    return { name, values, child, finishMs: [] as number[], firstMs: [] as number[][] };
   };
   const url = `postgresql://test:unused@127.0.0.1:${port}/agent`;
   const sides = [
@@ -88,8 +88,8 @@ async function streams(): Promise<void> {
     await sideOf("DBOS", Number(options["dbos-values"]), { product: "dbos", url }),
   ];
   for (let round = 0; round < Number(options.rounds); round++)
-    for (const { child, values, finishMs, firstMs } of round % 2 === 0 ? sides : sides.toReversed()) {
-      firstMs.push(...(await ask(child, "firstValues", { count: FIRST_VALUES_PER_TURN })));
+    for (const { child, values, finishMs, firstMs } of inTurn(sides, round)) {
+      firstMs.push(await ask(child, "firstValues", { count: FIRST_VALUES_PER_TURN }));
       finishMs.push(await ask(child, "finish", { count: JOBS, values }));
     }
   const ratesOf = ({ values, finishMs }) => finishMs.map((ms) => (1000 * JOBS * values) / ms);
@@ -98,9 +98,11 @@ async function streams(): Promise<void> {
     "values in each job": ({ values }) => whole(values),
     "seconds until all are done": ({ finishMs }) => seconds(median(finishMs)),
     "values a second": (side) => whole(median(ratesOf(side))),
-    "times DBOS's rate": (side) => whole(median(ratesOf(side).map((rate, round) => rate / dbosRates[round]))),
+    "times DBOS's rate": (side) => shown(median(ratesOf(side).map((rate, round) => rate / dbosRates[round]))),
     "ms until a reader has the first value, median / worst": ({ firstMs }) =>
-      `${median(firstMs).toFixed(1)} / ${Math.max(...firstMs).toFixed(1)}`,
+      `${median(firstMs.map(median)).toFixed(1)} / ${Math.max(...firstMs.flat()).toFixed(1)}`,
+    "DBOS's time to the first value, divided by this": ({ firstMs }) =>
+      shown(median(firstMs.map((times, round) => median(sides.at(-1).firstMs[round]) / median(times)))),
   };
   printTable("Streams beside DBOS", [
     [`${JOBS} jobs at once`, ...sides.map(({ name }) => name)],

@@ -122,7 +122,8 @@ const config :Workerd.Config = (
 );`;
 
 export async function startObject(peers: string): Promise<Started> {
-  const { default: workerd, compatibilityDate } = createRequire(join(peers, "package.json"))("workerd");
+  const { default: workerd, compatibilityDate, version } = createRequire(join(peers, "package.json"))("workerd");
+  console.log(`workerd ${version}, Node ${process.versions.node}`);
   const [port] = await freePorts(1);
   const directory = newDirectory();
   writeFileSync(join(directory, "auction.js"), OBJECT);

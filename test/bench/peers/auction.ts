@@ -16,15 +16,14 @@
 //   --warm-ms=2000            the warm-up for each number of watchers
 //   --profile=FOLDER          gets a CPU profile of each of viewstamp's nodes
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { loadavg } from "node:os";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual, parseArgs } from "node:util";
 import { Worker } from "node:worker_threads";
 import { quantile } from "../rates.ts";
 import { exactCpuMs } from "../resources.ts";
-import { directoryOf, printTable, retrying } from "../servers.ts";
+import { printTable, retrying } from "../servers.ts";
 import { type Client, connectTo, nthBid, type Row, type Rows } from "./auction-clients.ts";
 import { LOTS } from "./auction-machine.mjs";
 import { buildIn, ownBuild, type Started, startNodes, startObject } from "./auction-products.ts";
@@ -86,7 +85,7 @@ class Side {
   static async of(name: string, started: Started): Promise<Side> {
     for (const server of started.servers)
       server.once("exit", (code) => {
-        if (code) throw new Error(`${name} has ended: ${readFileSync(join(directoryOf(server), "log"), "utf8")}`);
+        if (code) throw new Error(`${name} has ended`);
       });
     const bidder = await retrying(() => connectTo(started.address));
     const thread = new Worker(new URL("auction-clients.ts", import.meta.url), { workerData: started.address });

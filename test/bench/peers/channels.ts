@@ -7,6 +7,8 @@
 //   --rows=quiet,1,64,64:8   the messages in flight, and the channels that they go to in rotation, up to 8. With
 //                            several, viewstamp cannot pack a burst into one key. `quiet` sends one message at a time,
 //                            20 ms apart.
+//   --warm-messages=20000    what each product delivers before the first row, 8 at a time on 8 channels. A count gives
+//                            the compilers the same work on a slow machine as on a fast one.
 //   --ms=500                 the length of a turn; each row begins with a warm-up of three turns
 //   --rounds=5               the turns of each product for each row
 import { execFileSync } from "node:child_process";
@@ -19,12 +21,13 @@ import { freePorts } from "../../harness/ports.ts";
 import { within } from "../../harness/within.ts";
 import { Project } from "../../package/project.ts";
 import { startPostgres } from "../../services/locks/recipes/postgres.ts";
-import { quantile } from "../rates.ts";
+import { cells, inTurn, quantile } from "../rates.ts";
 import { bundle, printTable, startServer, startViewstamp } from "../servers.ts";
 
 const { values: options } = parseArgs({
   options: {
     rows: { type: "string", default: "quiet,1,64,64:8" },
+    "warm-messages": { type: "string", default: "20000" },
     ms: { type: "string", default: "500" },
     rounds: { type: "string", default: "5" },
   },
@@ -39,7 +42,7 @@ type Publish = (channel: string, message: object) => Promise<unknown>;
 
 const project = new Project();
 project.write({ "package.json": {} });
-project.install("--ignore-scripts", "ioredis@6.2.0", "pg@8");
+project.install("--ignore-scripts", "ioredis@6.2.0", "pg@8.23.1");
 const load = createRequire(join(project.folder, "package.json"));
 const cli = bundle("src/cli/main.ts");
 const { connectChannel } = await import(bundle("test/bench/peers/viewstamp-channel.ts"));
@@ -91,12 +94,13 @@ async function postgres(...poolSizes: number[]): Promise<Record<string, Publish>
   return Object.fromEntries(publishers);
 }
 
-async function turn(publish: Publish, row: string, ms: number) {
+async function turn(publish: Publish, row: string, ms: number, count = Number.POSITIVE_INFINITY) {
   const [inFlight, channels = 1] = row === "quiet" ? [1] : row.split(":").map(Number);
   const latencies: number[] = [];
   const began = performance.now();
+  const lastId = sent + count;
   const loop = async (): Promise<void> => {
-    for (let at = performance.now(); at - began < ms; at = performance.now()) {
+    for (let at = performance.now(); at - began < ms && sent < lastId; at = performance.now()) {
       const id = sent++;
       const delivery = new Promise<number>((resolve) => undelivered.set(id, resolve));
       await publish(CHANNELS[id % channels], { id, text: TEXT });
@@ -109,24 +113,20 @@ async function turn(publish: Publish, row: string, ms: number) {
   return { latencies, rate: (1000 * latencies.length) / (performance.now() - began) };
 }
 
-const ascending = (values: number[]): number[] => values.toSorted((a, b) => a - b);
-const median = (values: number[]): number => quantile(ascending(values), 0.5);
-
 async function measure(publishers: Publish[], row: string): Promise<string[][]> {
   const sides = publishers.map((publish) => ({ publish, turns: [] }));
   for (const publish of publishers) await turn(publish, row, 3 * TURN_MS);
   for (let round = 0; round < Number(options.rounds); round++)
-    for (const { publish, turns } of round % 2 === 0 ? sides : sides.toReversed()) {
+    for (const { publish, turns } of inTurn(sides, round)) {
       await sleep(50);
       turns.push(await turn(publish, row, TURN_MS));
     }
-  const rates = sides.map(({ turns }, side) => {
-    const ratio = median(turns.map(({ rate }, round) => sides[0].turns[round].rate / rate));
-    const rate = Math.round(median(turns.map(({ rate }) => rate))).toLocaleString("en");
-    return side === 0 ? rate : `${rate} (${ratio.toPrecision(2)} ×)`;
-  });
+  const rates = cells(
+    sides.map(({ turns }) => turns.map(({ rate }) => rate)),
+    "more",
+  );
   const latencies = sides.map(({ turns }) => {
-    const all = ascending(turns.flatMap(({ latencies }) => latencies));
+    const all = turns.flatMap(({ latencies }) => latencies).sort((a, b) => a - b);
     return [0.5, 0.99].map((part) => quantile(all, part).toFixed(2)).join(" / ");
   });
   const label = row.replace(/:(\d+)/, ", on $1 channels");
@@ -141,6 +141,8 @@ const products = {
   Redis: await redis(),
   ...(await postgres(10, 64)),
 };
+for (const publish of Object.values(products))
+  await turn(publish, "8:8", Number.POSITIVE_INFINITY, Number(options["warm-messages"]));
 const rows = [["in flight", "figure", ...Object.keys(products)]];
 for (const row of options.rows.split(",")) rows.push(...(await measure(Object.values(products), row)));
 printTable("In brackets: the rate of one viewstamp node divided by that column's.", rows);

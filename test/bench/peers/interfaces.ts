@@ -40,12 +40,12 @@ async function putUntilSeen(client: Client): Promise<unknown> {
 
 /** The name, the call, and the numbers of calls in flight. */
 export const INTERFACE_ROWS: readonly [string, Call, number[]][] = [
-  ["HTTP put", putThrough("http"), [1, 32]],
-  ["HTTP get", getThrough("http"), [1, 32]],
-  ["edge put, single", putThrough("edgeAlone"), [1, 32]],
+  ["HTTP put", putThrough("http"), [32, 1]],
+  ["HTTP get", getThrough("http"), [32, 1]],
+  ["edge put, single", putThrough("edgeAlone"), [32, 1]],
   ["edge put, batched", putThrough("edge"), [32]],
-  ["edge get, single", getThrough("edgeAlone"), [1, 32]],
+  ["edge get, single", getThrough("edgeAlone"), [32, 1]],
   ["edge get, batched", getThrough("edge"), [32]],
-  ["put of 64 KiB", (client) => client.put(key("large"), value(65_536)), [1, 16]],
+  ["put of 64 KiB", (client) => client.put(key("large"), value(65_536)), [16, 1]],
   [`put until ${WATCHERS} watchers have it`, putUntilSeen, [1]],
 ];

@@ -10,6 +10,7 @@ import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { WebSocket } from "ws";
 import { freePorts } from "../../harness/ports.ts";
+import { getRuntime, type RuntimeName, root } from "../../runtimes.ts";
 import { bundle, newDirectory, retrying, startServer, startViewstamp } from "../servers.ts";
 
 export interface Client {
@@ -50,27 +51,39 @@ export interface Product {
   readonly name: string;
   readonly version: string;
   readonly hasFailOver?: true;
+  /** viewstamp's nodes on Bun or Deno, which take part in fewer rows. */
+  readonly isOtherRuntime?: true;
   start(): Promise<Cluster>;
 }
 
 const HOST = "127.0.0.1";
 const THREE = [0, 1, 2];
+let clientBundle: string | undefined;
+let clientCopies = 0;
 
-/** `folder` has the clients in `node_modules`, and may have unpacked Debian packages in `root`. */
-export function installedProducts(folder: string): Product[] {
+export const OTHER_PRODUCTS: readonly string[] = ["etcd", "ZooKeeper", "Redlock", "Bun", "Deno", "floor"];
+
+/**
+ * viewstamp on Node, and those of `others` that are installed. `folder` has the clients in `node_modules`, and may have
+ * unpacked Debian packages in `root`.
+ */
+export function installedProducts(folder: string, others: readonly string[]): Product[] {
   const load = createRequire(join(folder, "package.json"));
-  const find = (path: string) => [join(folder, "root", path), path].find(existsSync);
-  const peers = [
-    ["etcd3", find("/usr/bin/etcd"), etcd],
-    ["node-zookeeper-client", find("/usr/share/java/zookeeper.jar"), zooKeeper],
-    ["@sesamecare-oss/redlock", find("/usr/bin/redis-server"), redlock],
-  ] as const;
-  const found = peers.flatMap(([client, program, product]) => {
+  const peer = (client: string, path: string, product: typeof etcd) => {
+    const program = [join(folder, "root", path), path].find(existsSync);
     if (program !== undefined && existsSync(join(folder, "node_modules", client))) return product(program, load);
     console.error(`Left out ${product.name}: its server or ${client} is not installed.`);
     return [];
-  });
-  return [viewstamp(), ...found, floor()];
+  };
+  const products = {
+    etcd: () => peer("etcd3", "/usr/bin/etcd", etcd),
+    ZooKeeper: () => peer("node-zookeeper-client", "/usr/share/java/zookeeper.jar", zooKeeper),
+    Redlock: () => peer("@sesamecare-oss/redlock", "/usr/bin/redis-server", redlock),
+    Bun: () => viewstampOn("Bun"),
+    Deno: () => viewstampOn("Deno"),
+    floor,
+  };
+  return [viewstamp(), ...others.flatMap((name) => products[name]())];
 }
 
 function versionIn([program, ...args]: string[]): string {
@@ -86,24 +99,33 @@ function indexOfPrimary(isPrimary: (index: number) => Promise<boolean>): Promise
 }
 
 export function viewstamp(cli = bundle("src/cli/main.ts")): Product {
-  const client = import(bundle("test/bench/peers/viewstamp-client.ts"));
-  return {
-    name: "viewstamp",
-    hasFailOver: true,
-    version: `${versionIn([process.execPath, cli, "--version"])} on Node ${process.versions.node}`,
-    async start() {
-      const { urls, servers } = await startViewstamp([cli]);
-      const isPrimary = async (index: number) => {
-        const status = await (await fetch(`${urls[index]!.replace("ws", "http")}/status`)).json();
-        return status.role === "primary";
-      };
-      return {
-        servers,
-        urls,
-        connect: async () => (await client).connectViewstamp(urls),
-        primary: () => indexOfPrimary(isPrimary),
-      };
-    },
+  const version = `${versionIn([process.execPath, cli, "--version"])} on Node ${process.versions.node}`;
+  return { name: "viewstamp", hasFailOver: true, version, start: starterOf(cli, [process.execPath]) };
+}
+
+/** The nodes run the sources, as in the manual's installs for Bun and Deno. The client stays on Node. */
+function viewstampOn(name: "Bun" | "Deno"): Product {
+  const { command, version } = getRuntime(name.toLowerCase() as RuntimeName);
+  const start = starterOf(join(root, "src/cli/main.ts"), ["env", "DENO_NO_UPDATE_CHECK=1", ...command]);
+  return { name, version, isOtherRuntime: true, start };
+}
+
+function starterOf(cli: string, runtime: readonly string[]): Product["start"] {
+  // Each product gets its own copy of the client, so that the turns of one do not warm up the client of another.
+  clientBundle ??= bundle("test/bench/peers/viewstamp-client.ts");
+  const client = import(`${clientBundle}?${clientCopies++}`);
+  return async () => {
+    const { urls, servers } = await startViewstamp([cli], [], false, runtime);
+    const isPrimary = async (index: number) => {
+      const status = await (await fetch(`${urls[index]!.replace("ws", "http")}/status`)).json();
+      return status.role === "primary";
+    };
+    return {
+      servers,
+      urls,
+      connect: async () => (await client).connectViewstamp(urls),
+      primary: () => indexOfPrimary(isPrimary),
+    };
   };
 }
 
@@ -318,7 +340,7 @@ function floor(): Product {
     const servers = ports.map((port, index) => startServer([...node, ...(index === 0 ? ports : [port])]));
     return { servers, connect: () => floorClient(`ws://${HOST}:${ports[0]}`) };
   }
-  return { name: "the floor", version: "", start };
+  return { name: "floor", version: "", start };
 }
 
 /** The puts of one event-loop iteration share a frame, which gets one answer. */

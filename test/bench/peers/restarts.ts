@@ -1,17 +1,19 @@
-// The time from restarting killed nodes to a new client's first lock, with default options. The checkout and the last
-// release run as they are built, because loading the modules is much of that time. The products take turns.
+// The time from restarting killed nodes to a new client's first lock, with default options. The checkout runs as it is
+// built, because loading the modules is much of that time. The products take turns, each turn with a new cluster. Its
+// nodes are killed right after the last write, and again after a rest, in which viewstamp's nodes save their state.
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { buildCheckout, buildRelease, RELEASE_NAMES } from "../../compat/release.ts";
+import { buildCheckout } from "../../compat/release.ts";
 import { within } from "../../harness/within.ts";
-import { quantile } from "../rates.ts";
+import { cells, inTurn } from "../rates.ts";
 import { directoryOf, retrying, startServer, stopServers } from "../servers.ts";
 import { type Client, type Product, viewstamp } from "./products.ts";
 
 const IN_FLIGHT = 256;
-const KEYS = 200_000;
 const DOWN_MS = 1000;
+/** Longer than `IDLE_MS` of early-saves.ts, with time for the snapshot. */
+const REST_MS = 5000;
 /** The "longest" log is this share of the interval between two snapshots. */
 const NEARLY = 0.9;
 const SNAPSHOTS_BEFORE = 4;
@@ -27,6 +29,7 @@ const CALLS = {
   jobs: (client: Client) => client.job(value()),
   keys: (client: Client) => client.put(`k${serial}`, value()),
 };
+export const STATES: readonly string[] = ["empty", ...Object.keys(CALLS)];
 
 /** Repeats `call` while `goesOn` holds for the count of calls, and returns that count. */
 async function repeat(call: () => Promise<unknown>, goesOn: (count: number) => boolean, inFlight = IN_FLIGHT) {
@@ -41,15 +44,10 @@ async function repeat(call: () => Promise<unknown>, goesOn: (count: number) => b
   return count;
 }
 
-async function viewstampSide(product: Product, state: string) {
+async function viewstampSide(product: Product, state: string, keys: number) {
   const cluster = await product.start();
   const folder = join(directoryOf(cluster.servers[0]), "data");
   const newestSnapshot = () => readdirSync(folder).findLast((name) => name.startsWith("snapshot-"));
-  const withClient = async (work: (client: Client) => Promise<unknown>) => {
-    const client = await cluster.connect();
-    await work(client);
-    await client.close();
-  };
   const untilSnapshot = (client: Client) => {
     const before = newestSnapshot();
     return repeat(
@@ -64,29 +62,20 @@ async function viewstampSide(product: Product, state: string) {
     if (!all.every(({ active, role, applied }) => active && role !== "learner" && applied === all[0].applied))
       throw new Error("a node is still catching up");
   };
-  let interval = 0;
-  await withClient(async (client) => {
-    if (state === "keys")
-      await repeat(
-        () => CALLS.keys(client),
-        (count) => count < KEYS,
-      );
-    else if (state !== "empty") for (let n = 0; n < SNAPSHOTS_BEFORE; n++) interval = await untilSnapshot(client);
-  });
+  const client = await cluster.connect();
+  await retrying(isSettled);
+  if (state !== "empty") {
+    let interval = 0;
+    if (state !== "keys") for (let n = 0; n < SNAPSHOTS_BEFORE; n++) interval = await untilSnapshot(client);
+    await repeat(
+      () => CALLS[state](client),
+      (count) => count < (state === "keys" ? keys : NEARLY * interval),
+    );
+  }
+  await client.close();
   return {
     cluster,
     settle: () => retrying(isSettled),
-    // A restart may end in a snapshot, so each begins with a new log.
-    async lengthenLog() {
-      if (interval === 0) return;
-      await withClient(async (client) => {
-        await untilSnapshot(client);
-        await repeat(
-          () => CALLS[state](client),
-          (count) => count < NEARLY * interval,
-        );
-      });
-    },
     async firstLock() {
       const client = await cluster.connect();
       await client.lock(`l${serial++}`, false);
@@ -96,7 +85,7 @@ async function viewstampSide(product: Product, state: string) {
 }
 
 /** Its gRPC client backs off for seconds, so the first lock goes through the HTTP gateway. */
-async function etcdSide(product: Product, state: string) {
+async function etcdSide(product: Product, state: string, keys: number) {
   const cluster = await product.start();
   const post = async (route: string, body: object, url = cluster.urls[0]) => {
     const response = await fetch(`${url}/v3/${route}`, { method: "POST", body: JSON.stringify(body) });
@@ -106,7 +95,7 @@ async function etcdSide(product: Product, state: string) {
   if (state === "keys") {
     const put = () => ({ request_put: { key: btoa(`k${serial}`), value: btoa(value()) } });
     const putMany = () => post("kv/txn", { success: Array.from({ length: ETCD_KEYS_PER_TRANSACTION }, put) });
-    await repeat(putMany, (count) => count < KEYS / ETCD_KEYS_PER_TRANSACTION, 8);
+    await repeat(putMany, (count) => count < keys / ETCD_KEYS_PER_TRANSACTION, 8);
   } else if (state !== "empty") {
     const client = await cluster.connect();
     await repeat(
@@ -122,7 +111,6 @@ async function etcdSide(product: Product, state: string) {
   return {
     cluster,
     settle: () => retrying(() => Promise.all(cluster.urls.slice(0, 3).map(lockAt))),
-    async lengthenLog() {},
     // A request that arrives before the election may hang, so the attempts overlap.
     firstLock() {
       let timer: NodeJS.Timeout;
@@ -133,11 +121,11 @@ async function etcdSide(product: Product, state: string) {
   };
 }
 
-async function secondsToLock({ cluster, settle, lengthenLog, firstLock }, killed: string): Promise<number> {
-  await lengthenLog();
+async function secondsToLock({ cluster, settle, firstLock }, killed: string, restMs: number): Promise<number> {
   await settle();
+  await sleep(restMs);
   const { servers } = cluster;
-  const spared = killed === "all three" ? undefined : servers[await cluster.primary()];
+  const spared = killed === "all" ? undefined : servers[await cluster.primary()];
   const victims = servers.filter((server) => server !== spared);
   await stopServers(victims);
   await sleep(DOWN_MS);
@@ -146,34 +134,34 @@ async function secondsToLock({ cluster, settle, lengthenLog, firstLock }, killed
   const client = await within("the first lock", firstLock());
   const seconds = (performance.now() - began) / 1000;
   await client?.close();
-  await settle();
   return seconds;
 }
 
-/** `etcd` has one product or none. An empty cluster of the last release shows the machine's speed during each row. */
-export async function restartRows(etcd: readonly Product[], rounds: number): Promise<string[][]> {
-  const last = RELEASE_NAMES.at(-1);
-  const [checkout, release] = [await buildCheckout(), await buildRelease(last)].map(({ cli }) => viewstamp(cli));
-  const rows = [["state", "killed", "viewstamp", `${last}, empty`, ...etcd.map(({ name }) => name)]];
-  for (const state of ["empty", ...Object.keys(CALLS)]) {
-    const sides = [await viewstampSide(checkout, state), await viewstampSide(release, "empty")];
-    if (state !== "jobs") for (const product of etcd) sides.push(await etcdSide(product, state));
-    for (const killed of ["both backups", "all three"]) {
-      const times = sides.map(() => []);
+interface Rows {
+  readonly rounds: number;
+  readonly keys: number;
+  readonly states: readonly string[];
+  readonly killed: readonly string[];
+}
+
+/** `etcd` has one product or none. */
+export async function restartRows(etcd: readonly Product[], { rounds, keys, states, killed }: Rows) {
+  const products = [viewstamp((await buildCheckout()).cli), ...etcd];
+  const rows = [["state", "killed", "seconds of rest", ...products.map(({ name }) => name)]];
+  for (const state of states)
+    for (const nodes of killed) {
+      // Empty nodes have nothing to save.
+      const rests = state === "empty" ? [REST_MS] : [0, REST_MS];
+      const times = rests.map(() => products.map((): number[] => []));
       for (let round = 0; round < rounds; round++)
-        for (const [index, side] of sides.entries()) times[index].push(await secondsToLock(side, killed));
-      rows.push([
-        state,
-        killed,
-        ...times.map((all) =>
-          quantile(
-            all.toSorted((a, b) => a - b),
-            0.5,
-          ).toFixed(2),
-        ),
-      ]);
+        for (const [index, product] of inTurn([...products.entries()], round)) {
+          if (index > 0 && state === "jobs") continue;
+          const side = await (index === 0 ? viewstampSide : etcdSide)(product, state, keys);
+          for (const [row, restMs] of rests.entries()) times[row][index].push(await secondsToLock(side, nodes, restMs));
+          await stopServers(side.cluster.servers);
+        }
+      const label = state === "keys" ? `${keys.toLocaleString("en")} keys` : state;
+      rows.push(...rests.map((restMs, row) => [label, nodes, `${restMs / 1000}`, ...cells(times[row], "less")]));
     }
-    await stopServers(sides.flatMap(({ cluster }) => cluster.servers));
-  }
   return rows;
 }

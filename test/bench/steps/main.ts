@@ -6,7 +6,7 @@
 //   --rows=0:1,3:1,3:64            steps and jobs in flight; `3:quiet` rests 20 ms, and gives 1 / the median time
 //   --ms=700                       the length of a turn
 //   --rounds=5                     the turns of each product for each row; the figures are their medians
-//   --nodes=1,3                    the tables
+//   --nodes=1,3                    the tables; BullMQ has one Redis in both
 //   --beside=Restate,DBOS,BullMQ   the other products. A release such as 0.4.0 is built from git history, and
 //                                  `no-thread` is a single node with `thread: false`.
 import { type ChildProcess, spawn } from "node:child_process";
@@ -20,7 +20,7 @@ import { freePorts } from "../../harness/ports.ts";
 import { Project } from "../../package/project.ts";
 import { root } from "../../runtimes.ts";
 import { startPostgres } from "../../services/locks/recipes/postgres.ts";
-import { quantile } from "../rates.ts";
+import { cells, inTurn } from "../rates.ts";
 import { newDirectory, printTable, startServer, startViewstamp, stopServers } from "../servers.ts";
 
 const { values: options } = parseArgs({
@@ -38,7 +38,7 @@ const PACKAGES = {
   BullMQ: ["bullmq@6.9.14", "ioredis@6.2.0"],
   "no-thread": [],
 };
-const ONE_NODE_ONLY = ["DBOS", "BullMQ", "no-thread"];
+const ONE_NODE_ONLY = ["DBOS", "no-thread"];
 const TURN_MS = Number(options.ms);
 const others = options.beside.split(",").filter(Boolean);
 for (const name of others)
@@ -151,24 +151,15 @@ async function jobsPerSecond(child: ChildProcess, load: object): Promise<number>
   return (await once(child, "message"))[0];
 }
 
-const median = (values: number[]) =>
-  quantile(
-    values.toSorted((a, b) => a - b),
-    0.5,
-  );
-
 async function measure(children: ChildProcess[], row: string): Promise<string[]> {
   const [steps, inFlight] = row.split(":").map((part) => (part === "quiet" ? part : Number(part)));
   const sides = children.map((child) => ({ child, rates: [] as number[] }));
   for (const child of children) await jobsPerSecond(child, { steps, inFlight, ms: 4 * TURN_MS });
   for (let round = 0; round < Number(options.rounds); round++)
-    for (const { child, rates } of round % 2 === 0 ? sides : sides.toReversed())
+    for (const { child, rates } of inTurn(sides, round))
       rates.push(await jobsPerSecond(child, { steps, inFlight, ms: TURN_MS }));
-  const cells = sides.map(({ rates }, index) => {
-    const ratio = median(rates.map((rate, round) => sides[0].rates[round] / rate));
-    return Math.round(median(rates)).toLocaleString("en-US") + (index === 0 ? "" : ` (${ratio.toFixed(2)} ×)`);
-  });
-  return [`${steps} steps, ${inFlight === "quiet" ? "quiet" : `${inFlight} in flight`}`, ...cells];
+  const rates = sides.map((side) => side.rates);
+  return [`${steps} steps, ${inFlight === "quiet" ? "quiet" : `${inFlight} in flight`}`, ...cells(rates, "more")];
 }
 
 console.log([`Node ${process.versions.node}`, ...packages].join(", "));
