@@ -22,6 +22,7 @@ export function withPartsOf(old: unknown, next: unknown): unknown {
   if (old === next || Object(old) !== old) return next;
   const reused = new Map<unknown, unknown>();
   const opened = new Set<unknown>();
+  const taken = new Set<unknown>();
   /**
    * Handles one depth, so that a whole row is reused before another row can take a part of it. `wanted` maps each new
    * object to the old value at its position.
@@ -44,19 +45,28 @@ export function withPartsOf(old: unknown, next: unknown): unknown {
   };
   const rebuilt = (part: unknown): unknown => {
     if (reused.has(part)) return reused.get(part);
-    let copy: Fields | undefined;
+    // After a patch, `next` may itself hold an object that a reused row brings along.
+    const isTaken = taken.has(part);
+    if (isTaken && !hasFields(part)) return textOf(part) === undefined ? part : structuredClone(part);
+    let copy = isTaken ? shallowCopy(part) : undefined;
     for (const [name, field] of objectsIn(part)) {
       const shared = rebuilt(field);
-      if (shared !== field) (copy ??= (Array.isArray(part) ? [...part] : { ...Object(part) }) as Fields)[name] = shared;
+      if (shared !== field) (copy ??= shallowCopy(part))[name] = shared;
     }
     return copy ?? part;
   };
   const share = (): unknown => {
     match(new Set([old]), new Map([[next, old]]));
+    for (const part of reused.values()) taken.add(part);
+    for (const part of taken) for (const [, field] of objectsIn(part)) taken.add(field);
     return rebuilt(next);
   };
   // An optimistic patch may have created a cycle, which overflows the stack. Nothing is shared then.
   return unlessThrown(share) ?? next;
+}
+
+function shallowCopy(part: unknown): Fields {
+  return (Array.isArray(part) ? [...part] : { ...Object(part) }) as Fields;
 }
 
 function isEqual(one: unknown, other: unknown): boolean {

@@ -68,6 +68,20 @@ test("equal rows stay different objects, and a patch's own rows keep their ident
   );
 });
 
+test("an object that a reused row brings along is not also kept in another row", () => {
+  for (const make of [() => [], () => ({ seen: [] }), () => new Set()]) {
+    const old = [{ id: 1, tags: make() }];
+    const next = [
+      { id: 1, tags: make() },
+      { id: 2, tags: old[0].tags },
+    ];
+    const shared = withPartsOf(old, next);
+    assert.ok(isDeepStrictEqual(shared, next) && shared[0] === old[0]);
+    const parts = partsOf(shared).map(({ part }) => part);
+    assert.is(new Set(parts).size, parts.length);
+  }
+});
+
 test("what a patch makes is shown as it is, even a cycle or an instance of a class", () => {
   const cycle = { rows: [] };
   cycle.rows.push(cycle);
