@@ -1,5 +1,5 @@
 // The law: among keys of one shape, a scan with a mistyped bound throws, or gives the rows of the bound that was meant.
-// The end of a scan may be longer than the stored keys, as in a table of folders that has no files at the moment.
+// An end or a cursor may be longer than the stored keys, as in a table of folders that has no files at the moment.
 import { test } from "uvu";
 import * as assert from "uvu/assert";
 import * as v from "valibot";
@@ -24,7 +24,7 @@ const byBuyer = ({ buyer, cents }) => [buyer, cents];
 test("a mistyped bound is refused with both shapes", () => {
   refuses(() => posts.prefix(["a"], { after: ["a", "5", 2] }), /fit \[string, number, number\], but is \[string, str/);
   refuses(() => posts.prefix(["a"], { through: ["a", 5] }), /^the option through must fit/);
-  refuses(() => posts.prefix(["a"], { after: ["a", 5, 2, 0] }), /^the option after must fit/);
+  refuses(() => posts.prefix(["a"], { after: ["a", "5", 2, 0] }), /^the option after must fit/);
   refuses(() => posts.prefix(["a", "5"]), /^the parts of prefix/);
   refuses(() => posts.between(["a", 1n], ["b", 9]), /^the lower end/);
   refuses(() => posts.between(["a", 1], ["b", "9"]), /^the upper end of between must fit/);
@@ -56,7 +56,8 @@ test("a table that mixes shapes on purpose keeps working, also while it lacks on
   assert.equal(keysOf(orders.by(({ buyer }) => [buyer ?? 0], [0])), []);
 });
 
-test("the ends of a scan may be longer than the stored keys", () => {
+test("the ends and cursors of a scan may be longer than the stored keys", () => {
+  assert.equal(keysOf(tableOf(["a"], ["b"]).prefix([], { after: ["a", "deleted"] })), [["b"]]);
   assert.equal(keysOf(tableOf(["a"], ["b"]).between(["a", "a"], ["a", "z"])), []);
   assert.equal(keysOf(posts.entries(["a", 6, 3, ""])), [["b", 1, 4]]);
   refuses(() => posts.entries(["a", "6", 3, ""]), /start/);
@@ -72,6 +73,10 @@ test("the ends of a scan may be longer than the stored keys", () => {
     const [all, from, to] = [keysOf(table), low.join(), high.join()];
     const fromLow = all.filter((key) => key.join() >= from);
     assert.equal(keysOf(table.entries(low)), fromLow);
+    assert.equal(
+      keysOf(table.prefix([], { after: high })),
+      all.filter((key) => key.join() > to),
+    );
     assert.equal(keysOf(table.reversed(high)), all.filter((key) => key.join() <= to).reverse());
     assert.equal(
       keysOf(table.between(low, high)),

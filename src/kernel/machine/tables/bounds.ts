@@ -24,8 +24,8 @@ export function checkBound(rows: Rows, bound: Key, kind: BoundKind, what: string
   const { shape } = rows;
   if (shape === undefined || shape.startsWith(given)) return;
   const at = [...given].findIndex((type, index) => type !== shape[index]);
-  // An end may continue a key: it lies just after that key, where longer keys may come and go.
-  if (kind === "end" && shape[at] === ".") return;
+  // A bound may continue a key: it lies just after that key, where longer keys may come and go.
+  if (shape[at] === ".") return;
   const shared = bound.slice(0, at);
   if (kind === "parts") {
     // A value of another type may mean "none". Refuse it only if it would match after conversion, like "2" for 2.

@@ -69,7 +69,7 @@ export type IndexOf<Row, Parts = readonly (string | number | bigint)[], Key = ne
  * The options of `prefix`, `between` and `by`. A page that is read with `after` and `through` keeps its ends while rows
  * come and go, so the next page begins after its `through`.
  *
- * A cursor or a bound whose parts have other types than the keys', or a cursor of another length, throws a `TypeError`.
+ * A cursor or a bound whose parts have other types than the keys', or a cursor that is too short, throws a `TypeError`.
  * An infinite number fits any part, and stands for the parts after it too.
  */
 export interface ScanOptions<Position> {
