@@ -124,6 +124,14 @@ const shelf = defineMachine({
         }),
       { allow: "anyone" },
     ),
+    bounded: query(
+      v.any(),
+      ({ rows }, { isIndexed, own, page }) =>
+        pageOf(page, (range) =>
+          ids(isIndexed ? rows.by(byRank, [], { ...own, ...range }) : rows.between(0, 99, { ...range, ...own })),
+        ),
+      { allow: "anyone" },
+    ),
     unranged: query(v.any(), ({ rows }, { page }) => pageOf(page, () => rows.values()), { allow: "anyone" }),
     sorted: query(v.any(), ({ rows }, { page }) => pageOf(page, (range) => [...rows.by(byRank, [], range)].sort()), {
       allow: "anyone",
@@ -409,6 +417,27 @@ virtualTest("a scan that ends inside a page is refused if later pages would go o
   await write([[1, -1]]);
   await settled(store);
   assert.match(String(store.getSnapshot().error), "pageOf needs a scan");
+});
+
+virtualTest("a scan's own cursors bound its list, also for a caller who brings a cursor from outside", async () => {
+  await using app = await filled(10);
+  const { bounded } = app.machines.shelf;
+  for (const [isIndexed, own, wanted] of [
+    [false, { after: 2, through: 7 }, [3, 4, 5, 6, 7]],
+    [false, { after: 8, through: 3, reverse: true }, [7, 6, 5, 4, 3]],
+    [true, { after: [2, 2], through: [7, 7] }, [3, 4, 5, 6, 7]],
+    [true, { from: [7], through: [3, 3], reverse: true }, [7, 6, 5, 4, 3]],
+  ]) {
+    const store = pagedStore(bounded, { isIndexed, own }, { pageSize: 2 });
+    store.subscribe(() => {});
+    for (let page = 0; page < 4; page++) await settled(store).then(store.loadMore);
+    assert.equal([store.getSnapshot().value, store.getSnapshot().hasMore], [wanted, false]);
+
+    const nextAfter = async (size) =>
+      (await bounded({ isIndexed, own: { reverse: own.reverse }, page: { size } })).next;
+    const page = { after: await nextAfter(1), through: await nextAfter(9) };
+    assert.equal((await bounded({ isIndexed, own, page })).items, wanted);
+  }
 });
 
 virtualTest("a patch finds a row of the view by its identity, also after loadMore", async () => {

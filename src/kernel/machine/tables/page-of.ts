@@ -5,7 +5,7 @@
  */
 import { MachineError } from "../../protocol/errors.ts";
 import { DEFAULT_PAGE_SIZE, INVALID_PAGE, MAX_PAGE_SIZE, type Page, type PageRequest } from "../../protocol/page.ts";
-import { ON_ENTRY } from "./table.ts";
+import { PAGE_RANGE, type PageRange } from "./table.ts";
 
 /** A page with a fixed end is split at twice its size, but cut only at three times, so it stays whole until split. */
 const SPLIT_FACTOR = 2;
@@ -32,10 +32,7 @@ type Cursor = readonly [position: unknown, isReversed: boolean];
  * @throws {MachineError} `InvalidPage` if `page` is no such request, or the list's order has changed since its cursor
  * @throws {TypeError} if the pages of this scan would lose entries
  */
-export function pageOf<Item>(
-  page: unknown,
-  scan: (range: { readonly after?: never; readonly through?: never }) => Iterable<Item>,
-): Page<Item> {
+export function pageOf<Item>(page: unknown, scan: (range: { readonly reverse?: never }) => Iterable<Item>): Page<Item> {
   const { size = DEFAULT_PAGE_SIZE, after, through }: PageRequest = Object(page);
   if (Object(page) !== page || !Number.isInteger(size) || size < 0 || size > MAX_PAGE_SIZE)
     throw new MachineError(INVALID_PAGE, `page must be an object, with a size of at most ${MAX_PAGE_SIZE}`);
@@ -43,7 +40,6 @@ export function pageOf<Item>(
   if (size === 0) return { items };
   const cursors = [after, through ?? undefined].filter((cursor) => cursor !== undefined);
   if (!cursors.every(Array.isArray)) throw foreignCursor();
-  const rangeOf = (from: unknown, to: unknown): object => ({ after: Object(from)[0], through: Object(to)[0] });
   /** The cursors of the items, and of the item after them. */
   const found: Cursor[] = [];
   /** The first and the last entry that the scan has read since the last item. */
@@ -59,7 +55,7 @@ export function pageOf<Item>(
     following ??= reached;
   };
   try {
-    for (const item of scan({ ...rangeOf(after, through), [ON_ENTRY]: onEntry } as object)) {
+    for (const item of scan(rangeOf(after, through, onEntry))) {
       if (reached === undefined) throw unusableScan();
       if (found.push(reached) > (through === undefined ? size : CUT_FACTOR * size)) break;
       items.push(item);
@@ -78,21 +74,25 @@ export function pageOf<Item>(
   if (next !== undefined && !hasItem(next, found[size])) throw unusableScan();
   if (!goesOn && items.length > 0 && hasItem(found.at(-1), following ?? through)) throw unusableScan();
   // A scan that has stopped early must stop at that entry wherever it begins, and no later page may go on.
-  if (!goesOn && last !== undefined && readsMoreThan(0, scan, rangeOf(last, through))) {
-    if (readsMoreThan(1, scan, rangeOf(beforeLast, through))) throw unusableScan();
+  if (!goesOn && last !== undefined && readsMoreThan(0, scan, last, through)) {
+    if (readsMoreThan(1, scan, beforeLast, through)) throw unusableScan();
     if (Array.isArray(through) && hasItem(through, undefined)) throw unusableScan();
   }
   return next === undefined ? { items } : { items, next, ...(goesOn && through !== undefined && { isCut: true }) };
 }
 
-function readsMoreThan(limit: number, scan: (range: object) => Iterable<unknown>, range: object): boolean {
+function rangeOf(from: unknown, to: unknown, onEntry?: PageRange["onEntry"]): object {
+  return { [PAGE_RANGE]: { after: Object(from)[0], through: Object(to)[0], onEntry } satisfies PageRange };
+}
+
+function readsMoreThan(limit: number, scan: (range: object) => Iterable<unknown>, from: unknown, to: unknown): boolean {
   let read = 0;
   // Only an exception stops a filter that lets nothing pass.
   const onEntry = (): void => {
     if (++read > limit) throw unusableScan();
   };
   try {
-    Iterator.from(scan({ ...range, [ON_ENTRY]: onEntry })).forEach(() => {});
+    Iterator.from(scan(rangeOf(from, to, onEntry))).forEach(() => {});
   } catch (error) {
     if (read <= limit) throw error;
   }

@@ -8,7 +8,7 @@ import { runningHandler } from "../handlers/running-handler.ts";
 import { entryOf, type IndexFunction, isGenerator, partsIn } from "../indexes/table-index.ts";
 import { TableIndexes } from "../indexes/table-indexes.ts";
 import { type BoundKind, checkBound, checkUpperEnd } from "./bounds.ts";
-import { type Key as AnyKey, checkKey, endOfPrefix, isKeyPart, type KeyPart } from "./keys.ts";
+import { type Key as AnyKey, checkKey, compareKeys, endOfPrefix, isKeyPart, type KeyPart } from "./keys.ts";
 import { type Direction, type Packed, pack, Rows, unpack } from "./rows.ts";
 
 /**
@@ -102,8 +102,18 @@ export interface IndexScanOptions<Parts extends readonly unknown[], Key> extends
 /** Not a private field, because a machine and its node may have loaded different copies of this package. */
 const ROWS: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.rows");
 const INDEXES: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.indexes");
-/** A hidden scan option: a callback through which `pageOf` learns each entry's cursor. It survives a spread. */
-export const ON_ENTRY: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.onEntry");
+/** The option of a scan that holds a `PageRange`. As a symbol, it never replaces the scan's own options in a spread. */
+export const PAGE_RANGE: unique symbol = /* @__PURE__ */ Symbol.for("viewstamp.Table.pageRange");
+
+/** Narrows a scan to one page. A caller chooses these cursors, so they never widen the scan. */
+export interface PageRange {
+  readonly after: unknown;
+  readonly through: unknown;
+  /** Gets the cursor and direction of each entry that the scan reaches. */
+  readonly onEntry: ((position: unknown, isReversed: boolean) => void) | undefined;
+}
+
+type Cursors = [after?: AnyKey | undefined, through?: AnyKey | undefined];
 
 /**
  * A sorted map for a field of a machine's state. It suits a large state, because a snapshot saves it in slices.
@@ -285,8 +295,11 @@ export class Table<Key extends string | number | bigint | readonly (string | num
     const direction = directionOf("by", options);
     const entries = this.#indexes.entriesOf(index);
     const own = parts === undefined ? [] : partsArgument(entries, parts, "parts", "the parts of by");
-    const after = positionOf(entries, direction, options);
-    const through = entryArgument(entries, options?.through, "the option through of by");
+    const [after, through] = withinPage(
+      [positionOf(entries, direction, options), entryArgument(entries, options?.through, "the option through of by")],
+      options,
+      (cursor) => entryArgument(entries, cursor, "the cursor of a page"),
+    );
     const found = reported(this.#indexes.scan(index, { direction, parts: own, after, through }), options);
     if (!isGenerator(index)) return copies(this, found);
     return found.map(([key, row, entry]) => [copyOf(key), watched(this, key, row), partsIn(entry)]);
@@ -318,11 +331,12 @@ export class Table<Key extends string | number | bigint | readonly (string | num
     return Array.isArray(own) && own.every(isKeyPart) ? fitting(this.#rows, own, "end", "the start of a scan") : own;
   }
 
-  #cursors(options: ScanOptions<unknown> | undefined): [after?: AnyKey | undefined, through?: AnyKey | undefined] {
+  #cursors(options: ScanOptions<unknown> | undefined): Cursors {
     if (options === undefined) return [];
     const cursor = (key: unknown, what: string): AnyKey | undefined =>
       key === undefined ? undefined : fitting(this.#rows, keyArgument(key), "cursor", what);
-    return [cursor(options.after, "the option after"), cursor(options.through, "the option through")];
+    const own: Cursors = [cursor(options.after, "the option after"), cursor(options.through, "the option through")];
+    return withinPage(own, options, (key) => cursor(key, "the cursor of a page"));
   }
 }
 
@@ -383,12 +397,29 @@ function entryArgument(entries: Rows, cursor: unknown, what: string): AnyKey | u
   return fitting(entries, entry, "cursor", what);
 }
 
-/** Calls the `ON_ENTRY` option, if it is set, with the cursor and direction of each entry that the scan reaches. */
+function pageRangeOf(options: object | undefined): PageRange | undefined {
+  return options && Reflect.get(options, PAGE_RANGE);
+}
+
+/** Returns the cursors of what both the scan's `own` cursors and its page cover. */
+function withinPage(
+  own: Cursors,
+  options: ScanOptions<unknown> | undefined,
+  keyOf: (cursor: unknown) => AnyKey | undefined,
+): Cursors {
+  const page = pageRangeOf(options);
+  if (page === undefined) return own;
+  const inOrder = (...keys: (AnyKey | undefined)[]): AnyKey[] =>
+    keys.filter((key) => key !== undefined).sort((a, b) => (options!.reverse ? compareKeys(b, a) : compareKeys(a, b)));
+  return [inOrder(own[0], keyOf(page.after)).at(-1), inOrder(own[1], keyOf(page.through))[0]];
+}
+
+/** Tells the scan's page, if it has one, of each entry that the scan reaches. */
 function reported<Found extends [key: AnyKey, row: Packed, entry?: AnyKey]>(
   scan: IteratorObject<Found, undefined>,
   options: object | undefined,
 ): IteratorObject<Found, undefined> {
-  const report = options && Reflect.get(options, ON_ENTRY);
+  const report = pageRangeOf(options)?.onEntry;
   if (report === undefined) return scan;
   return scan.map((found) => {
     const [key, , entry] = found;
