@@ -15,7 +15,7 @@ import type { LedView } from "./led-view.ts";
 import type { Progress } from "./progress.ts";
 import type { Repairs } from "./repairs.ts";
 
-type Dependencies = Uses<"log" | "state" | "results" | "snapshots">;
+type Dependencies = Uses<"log" | "state" | "results" | "snapshots" | "oldCode">;
 
 /** The progress of a handover: a backup has the primary's state, is receiving it, or has not answered yet. */
 export type Handing = "done" | "moving" | "waiting";
@@ -55,6 +55,7 @@ export class Deploy {
   review(): void {
     const theirs = this.#led.followers.values().flatMap((follower) => this.#standingIn(follower));
     this.#edited = [...new Set([...this.#node.state.standingIn, ...theirs])];
+    if (this.#led.isActive) this.#node.oldCode.others = this.#led.backups.map(({ edits }) => edits);
     this.#gate();
   }
 
@@ -80,9 +81,10 @@ export class Deploy {
   beforeStop(now: number): Handing {
     this.#isStopping = true;
     const members = this.#available;
-    const hasHeir = members.some((one) => !one.isDiverged && !this.#mayDiffer(one));
-    if (hasHeir || this.#node.results.isDiverged || !members.some((one) => this.#mayDiffer(one))) return "done";
-    return this.#handTo(members, now);
+    const hasHeir = members.some((one) => one.isDiverged === false && !this.#mayDiffer(one));
+    if (hasHeir || this.#node.results.isDiverged) return "done";
+    const isNeeded = this.#node.oldCode.isNeeded || members.some((one) => this.#mayDiffer(one));
+    return isNeeded ? this.#handTo(members, now) : "done";
   }
 
   /**
