@@ -5,9 +5,11 @@
  */
 import type { EditedVersions } from "../../protocol/machine.ts";
 import { standingIn } from "../../protocol/machine-versions.ts";
-import type { Uses } from "../components.ts";
+import type { Context } from "../context.ts";
+import type { ResultCheck } from "../results/result-check.ts";
+import type { ReplicatedState } from "../state/state.ts";
 
-type Dependencies = Uses<"state" | "results">;
+type Dependencies = Context & { readonly state: ReplicatedState; readonly results: ResultCheck };
 
 export class OldCode {
   /** The edits of each backup in the view that this node has led last, or of the primary that it has followed since. */
