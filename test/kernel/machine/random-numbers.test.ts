@@ -16,7 +16,7 @@ const draw = (ctx?) => [Math.random(), crypto.randomUUID(), ...(ctx ? [ctx.rando
 function dice(name = "dice", more = {}) {
   const parts = {
     name,
-    init: () => ({ first: draw(), drawn: [] }),
+    init: () => ({ first: [Math.random()], drawn: [] }),
     commands: { roll: command(v.any(), ({ drawn }, _input, ctx) => void drawn.push(...draw(ctx), ...draw(ctx))) },
     queries: { state: query(v.any(), (state) => state), roll2: query(v.any(), () => draw()) },
     deadline: () => 0,
@@ -92,6 +92,11 @@ test("init draws the same for every seed, also in a machine that is added later"
   };
   assert.equal(added(1).first, added(2).first);
   assert.is.not(added(1).drawn[0], added(2).drawn[0]);
+});
+
+test("an id of init is the host's, so that no other cluster has it", () => {
+  const first = () => history(1, 9, { init: () => ({ first: crypto.randomUUID(), drawn: [] }) }).first;
+  assert.is.not(first(), first());
 });
 
 test("a query, code outside handlers, and a machine without the check get the host's ids", () => {

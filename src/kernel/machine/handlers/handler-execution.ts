@@ -32,6 +32,8 @@ export interface Occasion {
   readonly viewstamp?: Viewstamp | undefined;
   /** Returns the entry's secret random stream. Without a stream, random numbers are derived from the viewstamp. */
   readonly secret?: ((source: Source) => Stream | undefined) | undefined;
+  /** Set for `init`, which has no secret stream: an id from the viewstamp would be the same in every cluster. */
+  readonly keepsHostsUuid?: true;
   /** Called when the handler reads the clock or a random number, whether it gets the cluster's value or the host's. */
   readonly onImpure?: (() => void) | undefined;
 }
@@ -86,7 +88,7 @@ export class HandlerExecution {
       date: reported(checks?.clock === false ? undefined : date, onImpure),
       reachesTemporal: rules.reachesLibraries,
       random: drawing("", numberOf),
-      uuid: rules.usesSeed ? drawing(" uuid", uuidOf) : undefined,
+      uuid: rules.usesSeed && !occasion.keepsHostsUuid ? drawing(" uuid", uuidOf) : undefined,
       kept: rules.reachesLibraries ? { random: drawing(" kept", numberOf) } : undefined,
       hasProxies: rows instanceof RowWatch ? () => rows.hasTraps : this.#transaction && (() => true),
       stringifiesGuards: this.#transaction !== undefined && rules.keepsKinds,
