@@ -490,6 +490,7 @@ virtualTest("a caller without a store follows next, and bad requests and scans a
   assert.equal([[...first.items, ...second.items], second.next], [await client.all(), undefined]);
   for (const page of [null, 4, { size: -1 }, { size: 1001 }, { size: "4" }, { after: 4 }, { after: [["4", 4], false] }])
     assert.is(await ask(page).catch(({ code }) => code), "InvalidPage");
+  assert.match(await ask({ limit: 2 }).catch(({ data }) => data), "only size, after and through");
   for (const name of ["unranged", "sorted"])
     assert.match(await client[name]({ page: {} }).catch(String), "pageOf needs a scan");
   for (const given of [[client.write, {}], [client.all], [client.list, { name: "keys" }, { pageSize: 0 }]])

@@ -33,9 +33,10 @@ type Cursor = readonly [position: unknown, isReversed: boolean];
  * @throws {TypeError} if the pages of this scan would lose entries
  */
 export function pageOf<Item>(page: unknown, scan: (range: { readonly reverse?: never }) => Iterable<Item>): Page<Item> {
-  const { size = DEFAULT_PAGE_SIZE, after, through }: PageRequest = Object(page);
+  const { size = DEFAULT_PAGE_SIZE, after, through, ...others }: PageRequest = Object(page);
   if (Object(page) !== page || !Number.isInteger(size) || size < 0 || size > MAX_PAGE_SIZE)
     throw new MachineError(INVALID_PAGE, `page must be an object, with a size of at most ${MAX_PAGE_SIZE}`);
+  if (Object.keys(others).length > 0) throw new MachineError(INVALID_PAGE, "page takes only size, after and through");
   const items: Item[] = [];
   if (size === 0) return { items };
   const cursors = [after, through ?? undefined].filter((cursor) => cursor !== undefined);
