@@ -6,7 +6,8 @@ import type { auction } from "./machine.ts";
 export function openLedger(file: string): DatabaseSync {
   const db = new DatabaseSync(file, { timeout: 5000 });
   db.exec(`
-    CREATE TABLE IF NOT EXISTS sales (lot INTEGER PRIMARY KEY, title TEXT, seller TEXT, buyer TEXT, price INTEGER);
+    CREATE TABLE IF NOT EXISTS sales (
+      lot INTEGER, closed INTEGER, title TEXT, seller TEXT, buyer TEXT, price INTEGER, PRIMARY KEY (lot, closed));
     CREATE TABLE IF NOT EXISTS ledger (id INTEGER PRIMARY KEY, fence INTEGER);
     INSERT OR IGNORE INTO ledger (id) VALUES (1)`);
   return db;
@@ -14,7 +15,7 @@ export function openLedger(file: string): DatabaseSync {
 
 /** Waits for the lock, and then copies each sale to the ledger until the lock is lost. */
 export function settle(locks: App["locks"], market: CallsOf<typeof auction>, db: DatabaseSync): Promise<void> {
-  const insert = db.prepare("INSERT OR IGNORE INTO sales VALUES (?, ?, ?, ?, ?)");
+  const insert = db.prepare("INSERT OR REPLACE INTO sales VALUES (?, ?, ?, ?, ?, ?)");
   return locks.request("settlement", async (lock) => {
     const fenced = fenceSql(lock, { style: "?" });
     const raiseFence = db.prepare(`UPDATE ledger SET ${fenced.set} WHERE ${fenced.where}`);
@@ -22,7 +23,7 @@ export function settle(locks: App["locks"], market: CallsOf<typeof auction>, db:
       db.exec("BEGIN IMMEDIATE");
       try {
         fenced.check(Number(raiseFence.run(...fenced.setValues, ...fenced.whereValues).changes));
-        for (const { id, title, seller, leader = null, price } of sold) insert.run(id, title, seller, leader, price);
+        for (const lot of sold) insert.run(lot.id, lot.closesAt, lot.title, lot.seller, lot.leader ?? null, lot.price);
         db.exec("COMMIT");
       } finally {
         if (db.isTransaction) db.exec("ROLLBACK");
