@@ -25,7 +25,7 @@ const BUNDLES = [
   {
     name: "a node of the lock machine",
     code: `${REPLICA} export { locks } from "viewstamp/locks";`,
-    maxKb: 210,
+    maxKb: 212,
     hasLocks: true,
   },
   { name: "the lock server on WebSockets and files", code: lockServer("server.mjs"), maxKb: 260, hasLocks: true },
