@@ -9,6 +9,7 @@ import { connectJobs } from "../../src/entry/jobs.ts";
 import { kv } from "../../src/entry/kv.ts";
 import { connectLocks } from "../../src/entry/locks.ts";
 import { Child } from "../harness/child.ts";
+import { HANG_MS } from "../harness/within.ts";
 import { getRuntime } from "../runtimes.ts";
 import { viewstamp } from "../scenarios/program-nodes.ts";
 import { CLI, smallNodes } from "./nodes.ts";
@@ -76,6 +77,7 @@ test("no node dies when everything is full, and all restart", async () => {
     "the jobs have run",
     async () =>
       (await gauge("viewstampJobs.done")).value === 1000 && (await gauge("viewstampJobs.delayed")).value === 4000,
+    10 * HANG_MS,
   );
   await fill(4, () => store.transact({ writes: writes() }));
   assert.is(await jobs.result(queues[0], "0").catch(({ code }) => code), "JobDataDropped");

@@ -49,13 +49,13 @@ export async function smallNodes(flags: string[] = []) {
       );
     },
     /** Fails as soon as a node has died. */
-    async until(what: string, holds: () => unknown) {
+    async until(what: string, holds: () => unknown, limitMs?: number) {
       const check = () => {
         for (const { ended, name, complaints } of children.values())
           assert.not(ended, `${name} died before ${what}: ${complaints.slice(0, 800)}`);
         return holds();
       };
-      await until(what, check);
+      await until(what, check, limitMs);
     },
     async kill(ids = IDS) {
       for (const id of ids) children.get(id)?.signal("SIGKILL");

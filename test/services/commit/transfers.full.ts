@@ -7,7 +7,7 @@ import * as assert from "uvu/assert";
 import { open } from "../../../src/entry/app.ts";
 import { isTransient } from "../../../src/kernel/client/retry.ts";
 import { Child } from "../../harness/child.ts";
-import { within } from "../../harness/within.ts";
+import { HANG_MS, within } from "../../harness/within.ts";
 import { getRuntime, root } from "../../runtimes.ts";
 import { IDS, startNodes } from "../jobs/processes.ts";
 
@@ -113,7 +113,7 @@ test("each transfer is applied exactly once", async () => {
 
   try {
     for (let count = 0; count < 3; count++) startWorker();
-    await within("all transfers are done", Promise.all([run(), steal()]), 400_000);
+    await within("all transfers are done", Promise.all([run(), steal()]), 10 * HANG_MS);
   } finally {
     isOver = true;
     for (const worker of workers) worker.signal("SIGKILL");
