@@ -20,6 +20,7 @@ const REGRESSIONS = {
   "an idle cluster with one copy and distant nodes keeps its backups": 1799170594716561,
   "a result of singleFlight that ends in an outage that the date shows breaks no rule": 1799417556344241,
   "a first step waits for a lower limit that is in flight, and fails no job": 1799510995432531,
+  "a rate that is removed and set again after the date stepped back breaks no rule": 1799589066935217,
 };
 
 const SAVES_EARLY = 1798870000000001;

@@ -53,14 +53,17 @@ export class QueueModel {
     this.#violated = violated;
   }
 
-  /** Call before each entry. A start that has left the window stays out, even if the date then steps back. */
+  /**
+   * Call before each entry. A start that has left the window stays out, even if the date then steps back. Removing a
+   * rate forgets its starts, also those that such a step has put in the future.
+   */
   advance(dateOf: () => number): void {
     if (this.#groupStarts.length > 0) {
-      const from = dateOf() - (this.limits.groupRate?.perMs ?? 0);
+      const from = dateOf() - (this.limits.groupRate?.perMs ?? -Infinity);
       this.#groupStarts = this.#groupStarts.filter(([, at]) => at > from);
     }
     if (this.#starts.length === 0) return;
-    const from = dateOf() - (this.limits.rate?.perMs ?? 0);
+    const from = dateOf() - (this.limits.rate?.perMs ?? -Infinity);
     this.#starts = this.#starts.filter((at) => at > from);
   }
 
