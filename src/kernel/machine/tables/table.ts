@@ -233,7 +233,7 @@ export class Table<Key extends string | number | bigint | readonly (string | num
   /**
    * Iterates like `entries` over exactly the keys that begin with these parts. The keys must be arrays.
    *
-   * A cursor or `parts` whose types or length do not fit the stored keys throws a `TypeError`.
+   * A cursor or `parts` whose types do not fit the stored keys throws a `TypeError`, as does a short cursor.
    *
    * @example
    * ```ts
